@@ -1,7 +1,10 @@
 //! Decides which rights a connection has, and limits those from other machines. Unauthenticated
 //! clients can only make probes.
 
-use roundelay_client::address::{is_localhost, is_loopback};
+use roundelay_client::{
+    address::{is_localhost, is_loopback},
+    explanation::Explanation,
+};
 use roundelay_program::{args::Security, log::TARGET};
 use std::{
     collections::VecDeque,
@@ -99,25 +102,26 @@ impl Admission {
     }
 
     /// Explains to a client why its call is refused.
-    pub(crate) fn refusal(&self, origin: Origin) -> String {
+    pub(crate) fn refusal(&self, origin: Origin) -> Explanation {
         let local = match &self.only_socket {
             Some(path) if origin.is_at_local_address => {
                 return format!(
                     "the agent serves local programs only at its socket; set ROUNDELAY_AGENT={}",
                     path.display()
-                );
+                )
+                .into();
             }
             Some(_) => "its socket",
             None => "127.0.0.1",
         };
 
         if !self.has_key {
-            return format!("the agent serves only the programs of its own machine, at {local}");
+            return format!("the agent serves only the programs of its own machine, at {local}")
+                .into();
         }
-        format!(
-            "the agent requires the key of its group at this address; add --group-key FILE, or use {local} on its \
-             own machine"
-        )
+        Explanation::either("add --group-key FILE, or use", "use").map(|remedy| {
+            format!("the agent requires the key of its group at this address; {remedy} {local} on its own machine")
+        })
     }
 
     /// Admits a connection from another machine until the permit is dropped. None at the limit.

@@ -11,7 +11,6 @@ pub(crate) mod lock;
 pub(crate) mod members;
 pub(crate) mod read;
 pub(crate) mod stream;
-mod wording;
 pub(crate) mod write;
 
 use crate::{

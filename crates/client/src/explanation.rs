@@ -1,8 +1,14 @@
 //! Errors, worded for their two kinds of readers: users of a command, and Rust programs.
 
-use crate::{ErrorKind, api::Failure};
+use crate::{
+    ErrorKind,
+    api::{Failure, versions},
+};
 use std::{error::Error, sync::Arc};
-use tonic::{Code, Status};
+use tonic::{Code, Status, metadata::MetadataValue};
+
+/// The metadata key under which an error has its text for Rust programs, if that differs from its message.
+const FOR_PROGRAM: &str = "roundelay-program-bin";
 
 /// Says why something has failed. It displays the text for commands, which may name their flags.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -63,7 +69,7 @@ impl Misconfigured {
 }
 
 impl Explanation {
-    pub(crate) fn either(for_command: impl Into<String>, for_program: impl Into<String>) -> Self {
+    pub fn either(for_command: impl Into<String>, for_program: impl Into<String>) -> Self {
         Self {
             for_command: for_command.into(),
             for_program: for_program.into(),
@@ -73,7 +79,7 @@ impl Explanation {
     }
 
     /// Names an option, which is a flag of a command and a method of a builder.
-    pub(crate) fn option(name: &str) -> Self {
+    pub fn option(name: &str) -> Self {
         Self::either(format!("--{name}"), format!("`{}`", name.replace('-', "_")))
     }
 
@@ -93,12 +99,23 @@ impl Explanation {
     }
 
     /// Changes both texts in the same way.
-    pub(crate) fn map(self, change: impl Fn(&str) -> String) -> Self {
+    #[must_use]
+    pub fn map(self, change: impl Fn(&str) -> String) -> Self {
         Self {
             for_command: change(&self.for_command),
             for_program: change(&self.for_program),
             ..self
         }
+    }
+
+    /// Makes the error of a call, which carries both texts, because an agent does not know its caller.
+    pub fn into_status(self, error: impl FnOnce(String) -> Status) -> Status {
+        let mut status = error(self.for_command);
+        if status.message() != self.for_program {
+            let text = MetadataValue::from_bytes(self.for_program.as_bytes());
+            status.metadata_mut().insert_bin(FOR_PROGRAM, text);
+        }
+        status
     }
 
     /// Appends words that make sense only for a command.
@@ -167,6 +184,28 @@ impl From<&Status> for Explanation {
                 ErrorKind::Unavailable
             }
         };
-        Self::from(status.message()).with_kind(kind).after(status)
+
+        let message = status.message();
+        let for_program = match status.metadata().get_bin(FOR_PROGRAM).map(MetadataValue::to_bytes)
+        {
+            Some(Ok(text)) => String::from_utf8_lossy(&text).into_owned(),
+            _ => versions::for_program(message),
+        };
+        Self::either(message, for_program).with_kind(kind).after(status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::invalid;
+
+    #[test]
+    fn error_of_a_call_carries_both_texts() {
+        let sent = Explanation::option("max-delay").map(|it| format!("raise {it} for größe"));
+        let received = Explanation::from(&sent.into_status(invalid));
+
+        assert_eq!(received.for_command, "raise --max-delay for größe");
+        assert_eq!(received.for_program, "raise `max_delay` for größe");
     }
 }

@@ -17,6 +17,7 @@ use crate::{
     api::v1::{self, delivery::Kind},
     calls::long_call,
     connection::NoAgent,
+    explanation::Explanation,
     link::{Link, Patience},
 };
 
@@ -44,7 +45,7 @@ pub enum Item {
 #[derive(Clone, Debug)]
 pub enum Notice {
     /// Published messages are missing. The text says which.
-    MissedRumors(String),
+    MissedRumors(Explanation),
     /// Ordered messages are missing.
     Gap(Kind),
     /// Another history begins, at position 1.

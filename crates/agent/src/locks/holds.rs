@@ -20,6 +20,7 @@ use roundelay_client::{
         Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unknown, v1, with_outcome,
     },
     boot,
+    explanation::Explanation,
 };
 use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
@@ -269,20 +270,26 @@ pub(crate) fn check_versions(status: &v1::HoldsStatus) -> Result<(), Status> {
 
 /// The error for a request that has changed nothing.
 pub(crate) fn explain(error: &HoldError) -> Status {
-    let (code, advice) = match error {
-        HoldError::Unknown | HoldError::OtherLock(_) => (Code::NotFound, ""),
-        HoldError::Broken(_) => (Code::Aborted, ""),
-        HoldError::BadTtl | HoldError::BadName(_) | HoldError::IdInUse => {
-            (Code::InvalidArgument, "")
-        }
-        HoldError::TooMany => (Code::ResourceExhausted, ""),
-        HoldError::Off => (Code::FailedPrecondition, " (`roundelay holds on`)"),
-        HoldError::NoDisk(_) => (Code::FailedPrecondition, " (--data-dir)"),
-        HoldError::Running(_) => (Code::FailedPrecondition, " (`roundelay unlock --break`)"),
-        HoldError::OldMember(_) | HoldError::Detached(_) => (Code::FailedPrecondition, ""),
-        _ => (Code::Unavailable, ""),
+    let code = match error {
+        HoldError::Unknown | HoldError::OtherLock(_) => Code::NotFound,
+        HoldError::Broken(_) => Code::Aborted,
+        HoldError::BadTtl | HoldError::BadName(_) | HoldError::IdInUse => Code::InvalidArgument,
+        HoldError::TooMany => Code::ResourceExhausted,
+        HoldError::Off
+        | HoldError::NoDisk(_)
+        | HoldError::Running(_)
+        | HoldError::OldMember(_)
+        | HoldError::Detached(_) => Code::FailedPrecondition,
+        _ => Code::Unavailable,
     };
-    refused(code, format!("{error}{advice}"))
+    let advice = match error {
+        HoldError::Off => " (`roundelay holds on`)".into(),
+        HoldError::NoDisk(_) => Explanation::either(" (--data-dir)", ""),
+        HoldError::Running(_) => Explanation::either(" (`roundelay unlock --break`)", ""),
+        _ => "".into(),
+    };
+
+    advice.map(|advice| format!("{error}{advice}")).into_status(|text| refused(code, text))
 }
 
 /// Whether a call has failed because somebody has broken the hold.

@@ -86,8 +86,8 @@ impl ConnectionRouter {
 
     async fn answer_call(mut self, mut request: Request<Body>) -> Response<Body> {
         if self.origin.caller < Caller::Member {
-            return refused(Code::PermissionDenied, self.admission.refusal(self.origin))
-                .into_http();
+            let refusal = self.admission.refusal(self.origin);
+            return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
         }
 
         if let Stage::Waiting(waiting) = self.wait_for(Stage::after_start).await {

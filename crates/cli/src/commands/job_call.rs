@@ -187,8 +187,12 @@ pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 
                 matches!(reason, Withheld::Paused | Withheld::New | Withheld::Settled);
             let code =
                 if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
-            let report =
-                LockReport::Withheld { lock, job, reason: reason.word(), message: message.clone() };
+            let report = LockReport::Withheld {
+                lock,
+                job,
+                reason: reason.word(),
+                message: message.to_string(),
+            };
             (report, code)
         }
     };
@@ -216,7 +220,7 @@ mod tests {
 
     #[test]
     fn quiet_hides_a_settled_time_only_at_the_start() {
-        let settled = NotRun::Withheld(Withheld::Settled, String::new());
+        let settled = NotRun::Withheld(Withheld::Settled, "".into());
         assert_eq!([false, true].map(|is_awaited| is_routine(&settled, is_awaited)), [true, false]);
     }
 }

@@ -3,6 +3,31 @@
 use super::{Failure, readiness::Subject, v1};
 use tonic::{Code, Status};
 
+/// The phrases for commands in the errors of version 0.1.4, and their replacements for programs.
+const PHRASES: [(&str, &str); 7] = [
+    (" (--data-dir)", ""),
+    (" (`roundelay unlock --break`)", ""),
+    ("add --group-key FILE, or use", "use"),
+    ("was stopped with `unlock --break`", "was stopped by breaking its lock"),
+    (" --now runs it", " `Schedule::Now` runs it"),
+    ("a run with --now", "a run with `Schedule::Now`"),
+    ("(--max-delay)", "(`max_delay`)"),
+];
+
+/// Rewords an error for a Rust program. Up to version 0.1.4, an agent sends only the text for commands.
+pub(crate) fn for_program(text: &str) -> String {
+    // This command contains the name of the job.
+    if let Some((pause, command)) = text.split_once("; `roundelay jobs ")
+        && command.ends_with("` ends that")
+    {
+        return format!("{pause}; `Client::resume` ends that");
+    }
+
+    PHRASES
+        .iter()
+        .fold(text.into(), |text, (phrase, replacement)| text.replace(phrase, replacement))
+}
+
 /// Whether an agent would ignore `grace_ms`.
 pub fn lacks_grace(agent: &v1::StatusResponse) -> bool {
     ["0.1.0", "0.1.1"].contains(&agent.version.as_str())

@@ -1,6 +1,5 @@
 //! The error of all calls.
 
-use super::wording::for_program;
 use crate::{
     api::v1::Reason,
     calls::TimedOut,
@@ -80,7 +79,7 @@ impl Error {
         };
 
         let source = cause.or_else(|| Some(Arc::new(error.downcast::<std::io::Error>().ok()?)));
-        Self { kind, text: for_program(text), source }
+        Self { kind, text, source }
     }
 
     pub(super) fn with_kind(self, kind: ErrorKind) -> Self {

@@ -1,6 +1,6 @@
 //! Jobs and their runs.
 
-use super::{millis, non_empty, wording::for_program};
+use super::{millis, non_empty};
 use crate::{
     Error, Guard, LockBuilder,
     api::{readiness::Subject, v1},
@@ -159,7 +159,7 @@ impl JobBuilder {
         match self.lock.acquire().await.map_err(anyhow::Error::downcast) {
             Ok(guard) => Ok(Turn::Due(guard)),
             Err(Ok(NotRun::Skipped(success))) => Ok(Turn::Skipped(to_run(*success))),
-            Err(Ok(NotRun::Withheld(_, reason))) => Ok(Turn::Withheld(for_program(reason))),
+            Err(Ok(NotRun::Withheld(_, reason))) => Ok(Turn::Withheld(reason.for_program)),
             Err(Err(error)) => Err(Error::of(error)),
         }
     }

@@ -5,7 +5,6 @@ mod reader;
 
 pub use builders::{DeliveriesBuilder, SubscribeBuilder};
 
-use super::wording::for_program;
 use crate::{
     Error,
     streams::{Item, Notice},
@@ -121,7 +120,7 @@ impl<T> fmt::Debug for Stream<T> {
 fn to_event<T>(notice: Notice) -> Event<T> {
     match notice {
         Notice::Gap(gap) => Event::Gap(gap.positions().0..=gap.positions().1),
-        Notice::MissedRumors(text) => Event::Missed(for_program(text)),
+        Notice::MissedRumors(text) => Event::Missed(text.for_program),
         Notice::Reset => Event::Reset,
         Notice::Warning(line) => Event::Warning(line),
     }

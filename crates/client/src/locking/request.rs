@@ -39,7 +39,7 @@ pub enum NotRun {
     #[error("the job is not due")]
     Skipped(Box<v1::Run>),
     #[error("{1}")]
-    Withheld(Withheld, String),
+    Withheld(Withheld, Explanation),
 }
 
 /// The lock that a client wants.
@@ -354,9 +354,8 @@ impl<W: Waiter> Request<W> {
     }
 
     fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {
-        let reason = status.message();
         if let Some(withheld) = Withheld::of(status) {
-            return NotRun::Withheld(withheld, reason.into()).into();
+            return NotRun::Withheld(withheld, status.into()).into();
         }
 
         match Failure::of(status) {

@@ -286,12 +286,16 @@ fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
         1 => "1 message is missing".to_owned(),
         _ => format!("up to {count} messages are missing"),
     };
-    let late = if is_fifo { " or too late for --fifo" } else { "" };
-    missed(format!(
-        "{what}: published by {origin} on this or another topic, and no longer stored{late}"
-    ))
+    let text =
+        format!("{what}: published by {origin} on this or another topic, and no longer stored");
+
+    if is_fifo {
+        missed(Explanation::option("fifo").map(|fifo| format!("{text} or too late for {fifo}")))
+    } else {
+        missed(text)
+    }
 }
 
-fn missed(text: String) -> Item {
-    Item::Notice(Notice::MissedRumors(text))
+fn missed(text: impl Into<Explanation>) -> Item {
+    Item::Notice(Notice::MissedRumors(text.into()))
 }

@@ -11,10 +11,13 @@ use roundelay::{
     core::scheduler::Scheduler,
     jobs::{Attempt, Cause, Job, JobError, Request, Skip, Timing},
 };
-use roundelay_client::api::{
-    UNKNOWN, invalid,
-    jobs::{self, Withheld},
-    refused, v1, with_outcome,
+use roundelay_client::{
+    api::{
+        UNKNOWN, invalid,
+        jobs::{self, Withheld},
+        refused, v1, with_outcome,
+    },
+    explanation::Explanation,
 };
 use roundelay_program::output::exactly;
 use std::time::Duration;
@@ -128,47 +131,67 @@ pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
     let time = |time_ms| format_time(time_ms, request.schedule());
     let own_time = || time(request.scheduled_ms().unwrap_or(request.call.time_ms));
 
-    Err(match skip {
+    let (reason, text) = match skip {
         Skip::Done(success) => return Ok(skipped(&success, request)),
-        Skip::Paused(pause) => Withheld::Paused.error(format!(
-            "it was paused on {} at {}; {} ends that",
-            pause.machine,
-            time(pause.time_ms),
-            command("--resume")
-        )),
-        Skip::New(announcement) => Withheld::New
-            .error(format!("it is new, and runs for the first time at {}", time(announcement.first_ms))),
-        Skip::Exhausted(last) => Withheld::Exhausted.error(format!(
-            "all attempts for {} have failed, the last one on {}; {} lists them, and --now runs it once more",
-            time(last.slot_ms()),
-            last.run.call.machine,
-            command("")
-        )),
-        Skip::Broken(broken) => Withheld::Broken.error(format!(
-            "the run for {} on {} was stopped with `unlock --break`; --now runs it once more",
-            time(broken.slot_ms()),
-            broken.run.call.machine
-        )),
+        Skip::Paused(pause) => {
+            let cause = format!("it was paused on {} at {}", pause.machine, time(pause.time_ms));
+            let resume = Explanation::either(command("--resume"), "`Client::resume`");
+            (Withheld::Paused, resume.map(|resume| format!("{cause}; {resume} ends that")))
+        }
+        Skip::New(announcement) => {
+            let first = time(announcement.first_ms);
+            (Withheld::New, format!("it is new, and runs for the first time at {first}").into())
+        }
+        Skip::Exhausted(last) => {
+            let cause = format!(
+                "all attempts for {} have failed, the last one on {}; {} lists them",
+                time(last.slot_ms()),
+                last.run.call.machine,
+                command("")
+            );
+            (Withheld::Exhausted, now().map(|now| format!("{cause}, and {now} runs it once more")))
+        }
+        Skip::Broken(broken) => {
+            let run =
+                format!("the run for {} on {}", time(broken.slot_ms()), broken.run.call.machine);
+            let end = Explanation::either(
+                "with `unlock --break`; --now",
+                "by breaking its lock; `Schedule::Now`",
+            );
+            (Withheld::Broken, end.map(|end| format!("{run} was stopped {end} runs it once more")))
+        }
         Skip::Settled(cause) => {
             // A client of version 0.1.2 would take an unknown word for a failure.
-            let word = if request.repeats { Withheld::Settled } else { Withheld::New };
-            word.error(format!("{} needs no run, because {}", own_time(), settled(cause)))
+            let reason = if request.repeats { Withheld::Settled } else { Withheld::New };
+            (
+                reason,
+                settled(cause).map(|cause| format!("{} needs no run, because {cause}", own_time())),
+            )
         }
-        Skip::Late => Withheld::Late.error(format!(
-            "{} was more than {} ago (--max-delay); --now runs it anyway",
-            own_time(),
-            exactly(request.max_delay_ms.unwrap_or(0))
-        )),
-        other => refused(Code::Aborted, format!("the job is not due: {other:?}")),
-    })
+        Skip::Late => {
+            let delay = exactly(request.max_delay_ms.unwrap_or(0));
+            let end = Explanation::either("(--max-delay); --now", "(`max_delay`); `Schedule::Now`");
+            let text = |end: &str| {
+                format!("{} was more than {delay} ago {end} runs it anyway", own_time())
+            };
+            (Withheld::Late, end.map(text))
+        }
+        other => return Err(refused(Code::Aborted, format!("the job is not due: {other:?}"))),
+    };
+    Err(text.into_status(|text| reason.error(text)))
 }
 
-fn settled(cause: Cause) -> &'static str {
+/// Names a run out of turn.
+fn now() -> Explanation {
+    Explanation::either("--now", "`Schedule::Now`")
+}
+
+fn settled(cause: Cause) -> Explanation {
     match cause {
-        Cause::Changed => "the job got this schedule later",
-        Cause::Paused => "the job was paused",
-        Cause::MadeUp => "a run with --now has made up for it",
-        _ => "a later time has succeeded",
+        Cause::Changed => "the job got this schedule later".into(),
+        Cause::Paused => "the job was paused".into(),
+        Cause::MadeUp => now().map(|now| format!("a run with {now} has made up for it")),
+        _ => "a later time has succeeded".into(),
     }
 }
 

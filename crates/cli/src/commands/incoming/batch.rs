@@ -98,9 +98,8 @@ impl Item {
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
             Self::Notice(Notice::Gap(gap)) => gap.into(),
             Self::Notice(Notice::Reset) => Report::Error { message: NEW_GROUP.into() },
-            Self::Notice(Notice::MissedRumors(message) | Notice::Warning(message)) => {
-                Report::Error { message }
-            }
+            Self::Notice(Notice::MissedRumors(text)) => Report::Error { message: text.to_string() },
+            Self::Notice(Notice::Warning(message)) => Report::Error { message },
         }
     }
 }
