@@ -106,9 +106,9 @@ pub(crate) fn describe_view(view: &View) -> String {
 
 /// Says who has come or gone since the last view. Returns `None` for the first one.
 pub(crate) fn describe_change(monitor: &Monitor, view: &View) -> Option<String> {
-    let mut parts = monitor.book.changes(monitor.view.as_ref()?, view);
+    let mut parts = monitor.book.changes(monitor.view.as_ref()?, view, "is no longer in the group");
     parts.push(describe_view(view));
-    Some(parts.join("; ").replace("no longer a member", "no longer in the group"))
+    Some(parts.join("; "))
 }
 
 #[cfg(test)]

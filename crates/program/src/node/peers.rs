@@ -122,27 +122,29 @@ impl PeerBook {
     }
 
     /// Why a member is not in the next view.
-    fn removal_reason(&self, id: NodeId) -> &'static str {
+    fn removal_reason<'a>(&self, id: NodeId, if_running: &'a str) -> &'a str {
         match self.peers.get(&id).and_then(|entry| entry.state) {
             Some(PeerState::Left) => "has left",
             // The member is leaving, or too slow. It reports this itself later.
-            Some(PeerState::Up) => "is no longer a member",
+            Some(PeerState::Up) => if_running,
             _ => "is down",
         }
     }
 
     /// The difference between two views, such as "p3 is down; view 2: p1 p2".
     pub(super) fn describe_change(&self, before: &View, view: &View) -> String {
-        let mut changes = self.changes(before, view);
+        let mut changes = self.changes(before, view, "is no longer a member");
         changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
         changes.join("; ")
     }
 
-    /// One phrase for each member that has come or gone between two views.
-    pub fn changes(&self, before: &View, view: &View) -> Vec<String> {
+    /// One phrase for each member that has come or gone between two views. `if_running` describes a member that was
+    /// removed although it still runs.
+    pub fn changes(&self, before: &View, view: &View, if_running: &str) -> Vec<String> {
         let mut changes = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
-            changes.push(format!("{} {}", member.name, self.removal_reason(member.id)));
+            let reason = self.removal_reason(member.id, if_running);
+            changes.push(format!("{} {reason}", member.name));
         }
         for member in view.members.iter() {
             match before.position(member.id) {
