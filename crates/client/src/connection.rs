@@ -15,7 +15,7 @@ use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use roundelay::{
-    CredentialsError,
+    CredentialsError, Distrust,
     host::net::{SharedSocket, TcpStream, reset_stream_duration},
 };
 use socket2::SockRef;
@@ -162,16 +162,18 @@ impl Agent {
             return Ok(Self { address, calls, socket, is_here, waits_until: None });
         };
 
-        let secured = in_time(credentials.call_over(stream, b"h2")).await;
-        if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
-            && error.is::<CredentialsError>()
-        {
-            return Err(Misconfigured::new(error.to_string()).into());
-        }
+        let refused = |error: io::Error| {
+            let reason = format!("cannot connect to the agent at {address}: {error}");
+            NoAgent(Explanation::from(reason).caused_by(error))
+        };
+        let stream = match in_time(credentials.call_over(stream, b"h2")).await {
+            Err(error) if wraps::<CredentialsError>(&error) => {
+                let reason = Explanation::from(error.to_string());
+                return Err(Misconfigured(reason.caused_by(error)).into());
+            }
+            secured => secured.map_err(refused)?,
+        };
 
-        let refused =
-            |error| NoAgent(format!("cannot connect to the agent at {address}: {error}").into());
-        let stream = secured.map_err(refused)?;
         let calls = handshake(Box::new(stream), is_here).await.map_err(refused)?;
         Ok(Self { address, calls, socket, is_here, waits_until: None })
     }
@@ -236,6 +238,17 @@ impl Agent {
 pub fn is_unreachable(status: &Status) -> bool {
     let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
     causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
+}
+
+/// Whether an attempt to connect has failed because of the key or the certificate of either side.
+pub fn is_distrust(error: &anyhow::Error) -> bool {
+    let cause = Explanation::of(error).cause;
+    let cause = cause.as_deref().and_then(|cause| cause.downcast_ref());
+    cause.is_some_and(|cause| wraps::<Distrust>(cause) || wraps::<CredentialsError>(cause))
+}
+
+fn wraps<E: Error + 'static>(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(inner) if inner.is::<E>())
 }
 
 /// Opens a connection, and returns it with the IP address of the agent.

@@ -169,6 +169,11 @@ pub enum CredentialsError {
     },
 }
 
+/// A handshake has failed because one side does not accept the key or the certificate of the other.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Distrust(pub(crate) String);
+
 /// The reason why a node has stopped by itself. See [`Node::failure`](crate::Node::failure).
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {

@@ -110,6 +110,8 @@ mod wire;
 pub use builder::{Builder, Gossip, Group};
 pub use delivered::{Delivered, SnapshotRequest};
 pub use driver::engine::{Engine, FrameError};
+#[doc(hidden)]
+pub use error::Distrust;
 pub use error::{
     CredentialsError, Failure, ForceError, ForgetError, LockError, Loss, PublishError, SendError,
     SnapshotError, StartError, TopicError,

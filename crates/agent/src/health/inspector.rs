@@ -4,7 +4,7 @@ use super::probe::{PROBE_TIMEOUT, Probe, probe};
 use roundelay::Credentials;
 use roundelay_client::{
     api::{Failure, v1},
-    connection::{Agent, Client, MemberTarget},
+    connection::{Agent, Client, MemberTarget, is_distrust},
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -70,11 +70,8 @@ impl Inspector {
         let mut calls = match Box::pin(Agent::reach_member(&target)).await {
             Ok(agent) => agent.calls,
             Err(_) if !has_key => return Err(Obstacle::NotOffered),
-            Err(error) => {
-                let text = error.to_string();
-                let is_refused = [" key ", " certificate"].iter().any(|word| text.contains(word));
-                return Err(if is_refused { Obstacle::Credentials } else { Obstacle::Other(text) });
-            }
+            Err(error) if is_distrust(&error) => return Err(Obstacle::Credentials),
+            Err(error) => return Err(Obstacle::Other(error.to_string())),
         };
 
         // With TLS 1.3, a member that does not trust this agent disconnects only after the handshake.

@@ -5,6 +5,7 @@ use super::{
     graceful::GracefulStream,
 };
 use crate::{
+    error::Distrust,
     host::net::TcpStream,
     security::{
         Credentials,
@@ -146,7 +147,27 @@ impl Credentials {
 }
 
 fn explained(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), HandshakeError::from(error))
+    let kind = error.kind();
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    let is_distrust = cause.is_some_and(is_about_trust);
+
+    let failed = HandshakeError::from(error);
+    if is_distrust {
+        io::Error::new(kind, Distrust(failed.to_string()))
+    } else {
+        io::Error::new(kind, failed)
+    }
+}
+
+fn is_about_trust(error: &Error) -> bool {
+    use AlertDescription::{BadCertificate, CertificateExpired, DecryptError, UnknownCA};
+
+    matches!(
+        error,
+        Error::NoCertificatesPresented
+            | Error::InvalidCertificate(_)
+            | Error::AlertReceived(UnknownCA | DecryptError | BadCertificate | CertificateExpired)
+    )
 }
 
 /// Answers a handshake once a permit is free. The first poll does most of the computation, so the
