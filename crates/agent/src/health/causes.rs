@@ -2,8 +2,9 @@
 //! connection. The finding about such a cause comes first. The others keep their severity, and lose their remedies.
 
 use super::{
+    description::{Description, observed, observed_at},
     evidence::Evidence,
-    finding::{Check, finding, is_problem, without_remedy},
+    finding::{Check, finding, is_problem},
     majority::CHECK_THIS_MACHINE,
     probe::Failure,
 };
@@ -30,7 +31,9 @@ pub fn sort_by_urgency(findings: &mut [Finding]) {
 
 /// Replaces the remedy for a problem of a job, because `cause` keeps it from running.
 pub(crate) fn explain_job(finding: &mut v1::JobFinding, cause: &str) {
-    finding.text = format!("{}. {cause}", without_remedy(&finding.text));
+    let explained = Description::from(finding.clone()).with_remedy(cause);
+    *finding =
+        v1::JobFinding { warning: finding.warning, overdue: finding.overdue, ..explained.into() };
 }
 
 impl<'a> Causes<'a> {
@@ -54,16 +57,13 @@ impl<'a> Causes<'a> {
 
     /// Returns the findings about the agent's place in its group and about the network.
     pub(super) fn leading_findings(&self) -> Vec<Finding> {
-        let mut group = finding(Check::Group, &self.evidence.status.node, self.evidence.verdict());
+        let group = finding(Check::Group, &self.evidence.status.node, self.evidence.verdict());
         let Some(network) = self.network() else { return vec![group] };
         let network = Check::Network.finds("", Severity::Warning, network);
 
         if self.is_shut_out {
-            refer(
-                &mut group,
-                "cut off from its group, so locks and messages wait",
-                &network.subject,
-            );
+            let cut_off = observed("cut off from its group, so locks and messages wait");
+            let group = refer(group, cut_off, &network.subject);
             vec![network, group]
         } else {
             vec![group, network]
@@ -71,7 +71,7 @@ impl<'a> Causes<'a> {
     }
 
     /// Makes the finding about a node point to its cause, if it has one.
-    pub(super) fn explain_node(&self, node: &v1::Member, mut finding: Finding) -> Finding {
+    pub(super) fn explain_node(&self, node: &v1::Member, finding: Finding) -> Finding {
         let Some(cause) = self.cause_for(node).filter(|_| is_problem(&finding)) else {
             return finding;
         };
@@ -79,43 +79,42 @@ impl<'a> Causes<'a> {
         let address = &node.address;
         let observation = match self.evidence.probes.get(&node.name) {
             Some(Ok(probe)) if !probe.in_group => {
-                format!("responds at {address}, but is not in the group")
+                observed_at(address, |at| format!("responds at {at}, but is not in the group"))
             }
-            Some(Ok(_)) => format!("responds at {address}, but cannot work with this agent"),
+            Some(Ok(_)) => observed_at(address, |at| {
+                format!("responds at {at}, but cannot work with this agent")
+            }),
             Some(Err(why)) if !address.is_empty() => {
-                format!("not reachable at {address}: {}", why.text())
+                observed_at(address, |at| format!("not reachable at {at}: {}", why.text()))
             }
-            Some(Err(_)) | None => "not connected".into(),
+            Some(Err(_)) | None => observed("not connected"),
         };
-        refer(&mut finding, &observation, cause);
-        finding
+        refer(finding, observation, cause)
     }
 
     /// Without a majority, the members cannot change.
-    pub(super) fn explain_size(&self, mut finding: Finding) -> Finding {
+    pub(super) fn explain_size(&self, finding: Finding) -> Finding {
         if self.lacks_majority && finding.check == Check::Size.name() {
-            let observation = without_remedy(&finding.text).to_owned();
-            refer(&mut finding, &observation, &self.evidence.status.node);
+            let observation = observed(&finding.observation);
+            return refer(finding, observation, &self.evidence.status.node);
         }
         finding
     }
 
-    fn network(&self) -> Option<String> {
+    fn network(&self) -> Option<Description> {
         if self.is_alone {
             let start = self.evidence.advise_start("Start the others if they are down");
-            return Some(format!(
-                "this machine reaches no other one. {CHECK_THIS_MACHINE}. {start}. Only if none of them is coming \
-                 back: roundelay forget --dead"
-            ));
+            return Some(observed("this machine reaches no other one").with_remedy(format!(
+                "{CHECK_THIS_MACHINE}. {start}. Only if none of them is coming back: roundelay forget --dead"
+            )));
         }
 
         let pairs: Vec<String> =
             self.pairs.iter().map(|[one, other]| format!("between {one} and {other}")).collect();
         (!pairs.is_empty()).then(|| {
-            format!(
-                "no connection {}. These agents run, but every member must reach every other. Check the firewalls and \
-                 routes between them, and their --advertise addresses",
-                first_names(&pairs)
+            observed(format!("no connection {}", first_names(&pairs))).with_remedy(
+                "These agents run, but every member must reach every other. Check the firewalls and routes between \
+                 them, and their --advertise addresses",
             )
         })
     }
@@ -145,9 +144,10 @@ impl<'a> Causes<'a> {
     }
 }
 
-fn refer(finding: &mut Finding, observation: &str, cause: &str) {
-    finding.text = format!("{observation}; see \"{cause}\" above");
-    finding.cause = cause.into();
+/// Rewrites a finding, so that it points to the finding about `cause` for a remedy.
+fn refer(finding: Finding, observation: Description, cause: &str) -> Finding {
+    let description = observation.with_hint(format!("see \"{cause}\" above"));
+    description.applied_to(Finding { cause: cause.into(), ..finding })
 }
 
 #[cfg(test)]

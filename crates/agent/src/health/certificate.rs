@@ -1,6 +1,9 @@
 //! Judges the certificate that an agent uses, and its files.
 
-use super::finding::Verdict;
+use super::{
+    description::{observed, quoted},
+    finding::Verdict,
+};
 use roundelay_client::api::v1::Certificate;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,28 +11,29 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const RENEWAL_DIVISOR: u32 = 10;
 
 pub(super) fn certificate(files: Option<&Certificate>, now: SystemTime) -> Verdict {
-    let Some(files) = files else { return Ok("not used".into()) };
+    let Some(files) = files else { return Ok(observed("not used")) };
     let in_use = files.in_use.as_deref();
     if !files.problem.is_empty() {
         let effect = in_use.map(|in_use| effect_of_problem(in_use, now));
-        return Err(files.problem.clone() + &effect.unwrap_or_default());
+        return Err(quoted(files.problem.clone() + &effect.unwrap_or_default()));
     }
     if files.valid_until == 0 {
-        return Ok("derived from the group key and renewed automatically".into());
+        return Ok(observed("derived from the group key and renewed automatically"));
     }
 
     let left = time_left(files, now);
     let lifetime = Duration::from_secs(files.valid_until.saturating_sub(files.valid_from));
     if left < lifetime / RENEWAL_DIVISOR {
         let remedy = "replace the file, and the agent reads it without a restart";
-        return Err(format!("expires in {}; {remedy}", rounded(left)));
+        return Err(observed(format!("expires in {}", rounded(left))).with_hint(remedy));
     }
 
     let valid = format!("valid for another {}", rounded(left));
     if in_use.is_some_and(|in_use| in_use.valid_until != files.valid_until) {
-        return Ok(format!("the new file is {valid}; the agent reads it within ten seconds"));
+        let renewed = observed(format!("the new file is {valid}"));
+        return Ok(renewed.with_detail("the agent reads it within ten seconds"));
     }
-    Ok(valid)
+    Ok(observed(valid))
 }
 
 /// Describes how the agent continues while its files cannot be used.
@@ -82,13 +86,13 @@ mod tests {
     #[test]
     fn files_and_certificate_in_use_are_told_apart() {
         let bad = || Certificate { problem: "bad".into(), ..Certificate::default() };
-        let problem = |in_use| judge(bad(), in_use).unwrap_err();
+        let problem = |in_use| judge(bad(), in_use).unwrap_err().text;
         assert_eq!(problem(None), "bad");
         assert!(problem(Some(valid(0, 0))).contains("keeps using the previous key"));
         assert!(problem(Some(valid(0, 1600))).contains("which is valid for another 10 minutes"));
         assert!(problem(Some(bad())).contains("no longer valid"));
 
-        let renewed = judge(valid(900, 9000), Some(valid(0, 1001))).unwrap();
+        let renewed = judge(valid(900, 9000), Some(valid(0, 1001))).unwrap().text;
         assert!(renewed.starts_with("the new file is valid for another 2 hours"), "{renewed}");
     }
 }

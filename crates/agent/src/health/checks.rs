@@ -4,6 +4,7 @@ use super::{
     causes::Causes,
     certificate::certificate,
     data,
+    description::{observed, quoted},
     disk::disk,
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, Verdict, finding},
@@ -55,14 +56,16 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
-    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
+    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(quoted(problem)))));
     let lease = locks::ignored_lease(examined.lease_ms, status.lease_ms);
-    findings.extend(lease.map(|text| Check::Lease.finds("", Severity::Warning, text)));
+    findings.extend(lease.map(|it| Check::Lease.finds("", Severity::Warning, it)));
 
     // Without a majority, the records may be old, and the first finding explains why jobs do not run.
     if status.quorum {
         findings.extend(jobs::check(jobs, lines_max));
-        findings.extend(Check::Lock.warns(stuck, lines_max));
+
+        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), quoted(why))).collect();
+        findings.extend(Check::Lock.warns(&stuck, lines_max));
     }
     findings.extend(Check::Subscriber.warns(subscribers, lines_max));
     findings
@@ -74,9 +77,10 @@ fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {
     let others = answers.iter().filter(|it| it.version != *version);
     let others: Vec<String> = others.map(|it| format!("{} {}", it.name, it.version)).collect();
     if others.is_empty() {
-        Ok(format!("all members that answer run {version}"))
+        Ok(observed(format!("all members that answer run {version}")))
     } else {
-        Err(format!("{node} runs {version}, {}; complete the upgrade", others.join(", ")))
+        let versions = format!("{node} runs {version}, {}", others.join(", "));
+        Err(observed(versions).with_hint("complete the upgrade"))
     }
 }
 
@@ -84,12 +88,14 @@ fn clocks(answers: &[&Probe]) -> Verdict {
     let wrong = answers.iter().filter(|it| it.skew > CLOCK_SKEW_MAX);
     let wrong: Vec<_> = wrong.map(|it| format!("{} by {} s", it.name, it.skew.as_secs())).collect();
     match answers.iter().map(|it| it.skew + it.took).max() {
-        None => Ok("no other member to compare with".into()),
-        Some(max) if wrong.is_empty() => Ok(format!("at most {} ms apart", max.as_millis() + 1)),
-        Some(_) => Err(format!(
-            "different from the clock of this machine: {}; synchronize all machines with NTP",
-            wrong.join(", ")
-        )),
+        None => Ok(observed("no other member to compare with")),
+        Some(max) if wrong.is_empty() => {
+            Ok(observed(format!("at most {} ms apart", max.as_millis() + 1)))
+        }
+        Some(_) => {
+            let skew = format!("different from the clock of this machine: {}", wrong.join(", "));
+            Err(observed(skew).with_hint("synchronize all machines with NTP"))
+        }
     }
 }
 
@@ -109,7 +115,7 @@ mod tests {
         let new = other("web2", "0.2.0");
         let old = other("web3", "0.1.0");
         assert!(versions(&status, &[&new]).is_ok());
-        let text = versions(&status, &[&new, &old]).unwrap_err();
+        let text = versions(&status, &[&new, &old]).unwrap_err().text;
         assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
     }
 }

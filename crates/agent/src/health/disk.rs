@@ -1,6 +1,9 @@
 //! Judges the test of a data directory.
 
-use super::finding::Verdict;
+use super::{
+    description::{observed, quoted},
+    finding::Verdict,
+};
 use roundelay_client::api::v1;
 use roundelay_program::output::grouped;
 use std::time::Duration;
@@ -12,20 +15,24 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 
 pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
-        return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
+        return Ok(observed(
+            "no --data-dir, so the agent does not remember its group after a restart",
+        ));
     };
     let took = Duration::from_micros(*sync_us);
     let ms = took.as_secs_f64() * 1000.0;
     let free = format!("{} MB", grouped(free_bytes / 1_000_000));
+
     if !problem.is_empty() {
-        Err(format!("cannot write to {directory}: {problem}"))
+        Err(quoted(format!("cannot write to {directory}: {problem}")))
     } else if took > SYNC_MAX {
-        let remedy = "use a faster or less busy disk";
-        Err(format!("a small write to {directory} takes {ms:.0} ms; {remedy}"))
+        let slow = observed(format!("a small write to {directory} takes {ms:.0} ms"));
+        Err(slow.with_hint("use a faster or less busy disk"))
     } else if *free_bytes < FREE_BYTES_MIN {
-        Err(format!("only {free} free in {directory}; make room"))
+        Err(observed(format!("only {free} free in {directory}")).with_hint("make room"))
     } else {
-        Ok(format!("a small write to {directory} takes {ms:.1} ms; {free} free"))
+        let fast = observed(format!("a small write to {directory} takes {ms:.1} ms"));
+        Ok(fast.with_detail(&format!("{free} free")))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The observations of the agent and of its probes: which nodes run, and which are connected.
 
 use super::{
+    description::Description,
     inspector::Inspector,
     probe::{Failure, Life, Probe},
     summary::is_observer,
@@ -30,7 +31,7 @@ pub struct Facts {
     /// The locks that are stuck, each with the reason.
     pub stuck: Vec<(String, String)>,
     /// The subscribers of this machine that are not well, each with the reason.
-    pub subscribers: Vec<(String, String)>,
+    pub subscribers: Vec<(String, Description)>,
 }
 
 impl Facts {

@@ -1,5 +1,6 @@
 //! The result of a check.
 
+use super::description::{Description, observed};
 use roundelay_client::api::v1::{Finding, Severity};
 use roundelay_program::output::{first_names, without_codes};
 
@@ -7,7 +8,7 @@ use roundelay_program::output::{first_names, without_codes};
 pub(super) const LINES_MAX: usize = 7;
 
 /// A description of the healthy state, or of the problem and its remedy.
-pub(super) type Verdict = Result<String, String>;
+pub(super) type Verdict = Result<Description, Description>;
 
 #[derive(Clone, Copy)]
 pub(super) enum Check {
@@ -64,7 +65,7 @@ impl Check {
     ];
 
     /// The finding about the machine, job, lock or subscriber `of`, or about the whole group if that is empty.
-    pub(super) fn finds(self, of: &str, severity: Severity, text: String) -> Finding {
+    pub(super) fn finds(self, of: &str, severity: Severity, description: Description) -> Finding {
         let subject = match self {
             Self::Group | Self::Member => of.into(),
             Self::Job | Self::Lock | Self::Subscriber if of.is_empty() => {
@@ -73,33 +74,31 @@ impl Check {
             Self::Job | Self::Lock | Self::Subscriber => format!("{} {of}", self.name()),
             _ => self.name().into(),
         };
-        Finding {
+
+        description.applied_to(Finding {
             check: self.name().into(),
             of: of.into(),
             subject,
             severity: severity.into(),
-            text,
-            cause: String::new(),
-        }
+            ..<_>::default()
+        })
     }
 
-    /// Returns a warning for each name and its text. One line stands for those beyond the limit.
+    /// Returns a warning for each name and its description. One line stands for those beyond the limit.
     pub(super) fn warns(
         self,
-        texts: &[(String, String)],
+        found: &[(String, Description)],
         lines_max: Option<usize>,
     ) -> Vec<Finding> {
-        let (shown, hidden) = texts.split_at(lines_max.unwrap_or(usize::MAX).min(texts.len()));
-        let warn = |name: &str, text| self.finds(name, Severity::Warning, text);
+        let (shown, hidden) = found.split_at(lines_max.unwrap_or(usize::MAX).min(found.len()));
+        let warn = |name: &str, description| self.finds(name, Severity::Warning, description);
         let mut findings: Vec<Finding> =
-            shown.iter().map(|(name, text)| warn(name, text.clone())).collect();
+            shown.iter().map(|(name, it)| warn(name, it.clone())).collect();
 
         if !hidden.is_empty() {
             let names: Vec<&String> = hidden.iter().map(|(name, _)| name).collect();
-            findings.push(warn(
-                "",
-                format!("`roundelay doctor --all` also explains {}", first_names(&names)),
-            ));
+            let text = format!("`roundelay doctor --all` also explains {}", first_names(&names));
+            findings.push(warn("", observed(text)));
         }
         findings
     }
@@ -130,16 +129,11 @@ impl Check {
 
 pub(super) fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
     match verdict {
-        Ok(text) => check.finds(of, Severity::Good, text),
-        Err(text) => check.finds(of, Severity::Problem, without_codes(text)),
+        Ok(state) => check.finds(of, Severity::Good, state),
+        Err(problem) => check.finds(of, Severity::Problem, problem.map(without_codes)),
     }
 }
 
 pub(super) fn is_problem(finding: &Finding) -> bool {
     finding.severity() == Severity::Problem
-}
-
-/// The first sentence of a finding is its observation.
-pub(super) fn without_remedy(text: &str) -> &str {
-    text.split_once(". ").map_or(text, |(observation, _)| observation)
 }

@@ -1,6 +1,9 @@
 //! Checks that the group has the right members: enough of them, in several zones, and with successors.
 
-use super::finding::Check;
+use super::{
+    description::{Description, observed},
+    finding::Check,
+};
 use roundelay::core::roles::SIZE_DEFAULT;
 use roundelay_client::api::v1::{self, Finding, Promotion, Severity, member::State};
 use roundelay_program::output::{counted, first_names};
@@ -42,12 +45,12 @@ fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
 
     let agents = nodes.iter().filter(|node| node.state() == State::Up).count();
     let text = format!(
-        "a group of {} depends on {}, and should have {}. {remedy}",
+        "a group of {} depends on {}, and should have {}",
         counted(agents, "agent"),
         counted(members, "member"),
         size.wanted
     );
-    Some(Check::Size.finds("", Severity::Problem, text))
+    Some(Check::Size.finds("", Severity::Problem, observed(text).with_remedy(remedy)))
 }
 
 fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
@@ -68,21 +71,20 @@ fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
         format!("`roundelay resize {SIZE_DEFAULT}` lets the others observe, without a restart")
     };
 
-    let text = format!(
-        "the group has {members} members, and is designed for up to {MEMBERS_ADVISED_MAX}. {remedy}"
-    );
-    Some(warning(Check::Size, text))
+    let text =
+        format!("the group has {members} members, and is designed for up to {MEMBERS_ADVISED_MAX}");
+    Some(warning(Check::Size, observed(text).with_remedy(remedy)))
 }
 
 fn storage(nodes: &[v1::Member]) -> Option<Finding> {
     let (flag, names) = lacking_storage(nodes)?;
     let text = format!(
-        "{} cannot be promoted without {flag}, which the members have: {}. Add that flag, or --observer if they \
-         should never vote",
+        "{} cannot be promoted without {flag}, which the members have: {}",
         counted(names.len(), "observer"),
         first_names(&names)
     );
-    Some(warning(Check::Storage, text))
+    let remedy = "Add that flag, or --observer if they should never vote";
+    Some(warning(Check::Storage, observed(text).with_remedy(remedy)))
 }
 
 /// The flag that running observers lack, and their names.
@@ -112,10 +114,10 @@ fn zones(nodes: &[v1::Member]) -> Option<Finding> {
     }
 
     let text = format!(
-        "{largest} of the {members} members are in zone {zone}, so its loss can stop the group. Run enough agents \
-         that can be promoted in each of at least three zones"
+        "{largest} of the {members} members are in zone {zone}, so its loss can stop the group"
     );
-    Some(warning(Check::Zones, text))
+    let remedy = "Run enough agents that can be promoted in each of at least three zones";
+    Some(warning(Check::Zones, observed(text).with_remedy(remedy)))
 }
 
 fn dispensable(nodes: &[v1::Member]) -> Option<Finding> {
@@ -142,11 +144,11 @@ fn has_prospects(node: &v1::Member, promotion: Promotion) -> bool {
 }
 
 fn note(check: Check, text: String) -> Finding {
-    check.finds("", Severity::Good, text)
+    check.finds("", Severity::Good, observed(text))
 }
 
-fn warning(check: Check, text: String) -> Finding {
-    check.finds("", Severity::Warning, text)
+fn warning(check: Check, description: Description) -> Finding {
+    check.finds("", Severity::Warning, description)
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Reports the jobs that fail, are overdue or are paused.
 
-use super::finding::{Check, is_problem};
+use super::{
+    description::{observed, quoted},
+    finding::{Check, is_problem},
+};
 use roundelay_client::api::v1::{Finding, JobInfo, Severity};
 use roundelay_program::output::first_names;
 
@@ -9,7 +12,8 @@ pub(super) fn check(jobs: &Result<Vec<JobInfo>, String>, lines_max: Option<usize
     let jobs = match jobs {
         Ok(jobs) => jobs,
         Err(why) => {
-            return vec![Check::Job.finds("", Severity::Warning, format!("not checked: {why}"))];
+            let warning = quoted(format!("not checked: {why}"));
+            return vec![Check::Job.finds("", Severity::Warning, warning)];
         }
     };
 
@@ -20,7 +24,7 @@ pub(super) fn check(jobs: &Result<Vec<JobInfo>, String>, lines_max: Option<usize
         let hidden = findings.split_off(lines_max);
         let names: Vec<&str> = hidden.iter().map(|finding| finding.of.as_str()).collect();
         let text = format!("`roundelay jobs` has further findings about {}", first_names(&names));
-        findings.push(Check::Job.finds("", hidden[0].severity(), text));
+        findings.push(Check::Job.finds("", hidden[0].severity(), observed(text)));
     }
     findings
 }
@@ -28,6 +32,6 @@ pub(super) fn check(jobs: &Result<Vec<JobInfo>, String>, lines_max: Option<usize
 pub(crate) fn findings_of(job: &JobInfo) -> impl Iterator<Item = Finding> {
     job.findings.iter().map(|found| {
         let severity = if found.warning { Severity::Warning } else { Severity::Problem };
-        Check::Job.finds(&job.name, severity, found.text.clone())
+        Check::Job.finds(&job.name, severity, found.clone().into())
     })
 }

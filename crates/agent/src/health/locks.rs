@@ -1,5 +1,6 @@
 //! Reports a `--lease` that has no effect, and a `--ttl` that is too short.
 
+use super::description::{Description, observed};
 use crate::args::Lease;
 use roundelay::Limits;
 use roundelay_agent_core::timing::renewal_pause;
@@ -31,12 +32,14 @@ pub fn short_ttl(ttl: Duration, grace: Option<Duration>, lease_ms: u64) -> Optio
 }
 
 /// Says so if the `--lease` of an agent differs from the lease of its group. That is zero while it is unknown.
-pub(crate) fn ignored_lease(own_ms: Option<u64>, group_ms: u64) -> Option<String> {
+pub(crate) fn ignored_lease(own_ms: Option<u64>, group_ms: u64) -> Option<Description> {
     let own = exactly(own_ms.filter(|ms| *ms != group_ms && group_ms > 0)?);
     let group = exactly(group_ms);
 
-    Some(format!(
-        "--lease {own} has no effect, because the group keeps the lease of {group} with which it was created. Set \
-         it to {group}; `roundelay lock --ttl` and --grace give a command more time"
-    ))
+    let observation = format!(
+        "--lease {own} has no effect, because the group keeps the lease of {group} with which it was created"
+    );
+    let remedy =
+        format!("Set it to {group}; `roundelay lock --ttl` and --grace give a command more time");
+    Some(observed(observation).with_remedy(remedy))
 }

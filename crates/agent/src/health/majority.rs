@@ -1,6 +1,7 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
 use super::{
+    description::{Description, observed, quoted},
     evidence::Evidence,
     finding::Verdict,
     probe::{Failure, Life},
@@ -9,8 +10,7 @@ use super::{
 use roundelay_client::api::{obstacle::unanswered, spare_members};
 use roundelay_program::output::{DrainLine, first_names, shell_word};
 
-const NO_MAJORITY: &str =
-    "cannot reach a majority of the group; locks and messages wait until it can";
+const NO_MAJORITY: &str = "cannot reach a majority of the group";
 pub(super) const CHECK_THIS_MACHINE: &str = "Check the network and the firewall of this machine first, and run `roundelay doctor` on another one";
 const NOT_CUT_OFF: &str = "and not merely cut off from this machine";
 const NEW_GROUP: &str = "stop all agents, move their data directories away, and create a new group. Start its first \
@@ -25,7 +25,7 @@ impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
         let status = self.status;
         if let Some(problem) = stray_problem(status) {
-            return Err(problem);
+            return Err(quoted(problem));
         }
         if status.view == 0 {
             return Err(self.outside());
@@ -40,31 +40,28 @@ impl Evidence<'_> {
             return Err(problem);
         }
         if let Some(drain) = status.draining.clone().map(DrainLine::from) {
-            return Err(format!("{drain}; start the agent again when it has left"));
+            let hint = "start the agent again when it has left";
+            return Err(observed(drain.to_string()).with_hint(hint));
         }
 
         let role = if self.is_observer() { "observing" } else { "in" };
-        Ok(format!(
-            "{role} the group (view {}), with a majority; {}",
-            status.view,
-            self.tolerance()
-        ))
+        let place = observed(format!("{role} the group (view {}), with a majority", status.view));
+        Ok(place.with_detail(&self.tolerance()))
     }
 
     /// Explains why a majority waits, if it misses members (V5).
-    fn stalled(&self) -> Option<String> {
+    fn stalled(&self) -> Option<Description> {
         let lost = self.unheard_as(&[Life::Gone, Life::Blank, Life::Outdated, Life::Unidentified]);
         let remedy = self.remedy().filter(|_| !lost.is_empty())?;
 
-        Some(format!(
-            "locks and messages wait until the group has removed {}. If this lasts, too many other members have \
-             restarted. {remedy}",
-            lost.join(", ")
-        ))
+        let wait =
+            format!("locks and messages wait until the group has removed {}", lost.join(", "));
+        let remedy = format!("If this lasts, too many other members have restarted. {remedy}");
+        Some(observed(wait).with_remedy(remedy))
     }
 
     /// Explains why the agent has no view.
-    fn outside(&self) -> String {
+    fn outside(&self) -> Description {
         let awaited = self.awaited();
         let names = first_names(awaited);
         let knows_members = !self.examined.last_members.is_empty();
@@ -75,61 +72,67 @@ impl Evidence<'_> {
             Life::Running => true,
         };
         if awaited.iter().any(is_cut_off) {
-            format!("waiting for {names}; the lines below show why they are not connected")
+            observed(format!("waiting for {names}"))
+                .with_hint("the lines below show why they are not connected")
         } else if self.answers().any(|answer| answer.has_quorum) {
             let stalled = self.stalled().filter(|_| !awaited.is_empty() && !self.examined.blank);
-            stalled.unwrap_or_else(|| "not in a group; its log shows why".into())
+            stalled.unwrap_or_else(|| observed("not in a group").with_hint("its log shows why"))
         } else if knows_members {
             self.without_majority()
         } else if awaited.is_empty() {
             self.without_any_group()
         } else if self.examined.blank {
-            format!("waiting for {names} to create the group; start them. {IF_ONE_IS_MISSING}")
+            observed(format!("waiting for {names} to create the group"))
+                .with_hint(format!("start them. {IF_ONE_IS_MISSING}"))
         } else {
             // Agents of earlier versions say neither whether they are blank, nor who the last members were.
             let command = force_command(&awaited.join(","));
-            format!(
-                "waiting for {names}; start them. Only if this agent was in a group before, that group has stopped, \
-                 and they are switched off for good: {command} (run it on {})",
+            observed(format!("waiting for {names}")).with_hint(format!(
+                "start them. Only if this agent was in a group before, that group has stopped, and they are switched \
+                 off for good: {command} (run it on {})",
                 self.status.node
-            )
+            ))
         }
     }
 
     /// Explains the wait of an agent that has heard of no view.
-    fn without_any_group(&self) -> String {
+    fn without_any_group(&self) -> Description {
         if self.examined.failed_links.iter().any(|link| link.peer.is_empty()) {
-            return "not in a group; the lines below show why".into();
+            return observed("not in a group").with_hint("the lines below show why");
         }
 
         if let Some(cause) = unanswered(self.status) {
-            return format!("no group found: {cause}");
+            return quoted(format!("no group found: {cause}"));
         }
 
-        format!(
-            "no group found. Start all machines, and check --join. A new group waits for all of them, and the log of \
+        observed("no group found").with_remedy(format!(
+            "Start all machines, and check --join. A new group waits for all of them, and the log of \
              this agent names the missing ones. {IF_ONE_IS_MISSING}. A stopped group waits for its last members. Only \
              if all of its missing machines are switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}"
-        )
+        ))
     }
 
-    fn without_majority(&self) -> String {
+    fn without_majority(&self) -> Description {
         if self.is_observer()
             && let Some(member) = self.answers().find(|it| it.in_group && it.has_quorum)
         {
-            return format!(
-                "{} has a majority, but this observer is not connected to a member; locks and messages wait until it \
-                 is. If this lasts, its log shows why",
-                member.name
-            );
+            let name = &member.name;
+            let cause =
+                format!("{name} has a majority, but this observer is not connected to a member");
+            return observed(cause)
+                .with_detail("locks and messages wait until it is")
+                .with_remedy("If this lasts, its log shows why");
         }
 
+        let stopped =
+            |cause: &str| observed(cause).with_detail("locks and messages wait until it can");
         match self.remedy() {
-            Some(remedy) if self.is_isolated() => format!(
-                "reaches no other machine, so it {NO_MAJORITY}. {CHECK_THIS_MACHINE}. {remedy}"
-            ),
-            Some(remedy) => format!("{NO_MAJORITY}. {remedy}"),
-            None => NO_MAJORITY.into(),
+            Some(remedy) if self.is_isolated() => {
+                stopped(&format!("reaches no other machine, so it {NO_MAJORITY}"))
+                    .with_remedy(format!("{CHECK_THIS_MACHINE}. {remedy}"))
+            }
+            Some(remedy) => stopped(NO_MAJORITY).with_remedy(remedy),
+            None => stopped(NO_MAJORITY),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks whether the agent and the other nodes can reach each other.
 
 use super::{
+    description::{observed, observed_at, quoted},
     evidence::{Evidence, Facts, Probes, last_voters},
     finding::{Check, LINES_MAX, finding, is_problem},
     fleet,
@@ -60,17 +61,14 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
     let report = |v1::Member { name, .. }: &v1::Member| {
         let start = evidence.advise_start("Start it");
         let remedy = format!("{start}. If it is not coming back: {}", forget_command(name));
-        if members < SIZE_MIN {
-            let text =
-                format!("absent, so the group has only {}. {remedy}", counted(members, "member"));
-            Check::Member.finds(name, Severity::Warning, text)
+
+        let (severity, observation) = if members < SIZE_MIN {
+            let members = counted(members, "member");
+            (Severity::Warning, format!("absent, so the group has only {members}"))
         } else {
-            Check::Member.finds(
-                name,
-                Severity::Good,
-                format!("absent; the group works without it. {remedy}"),
-            )
-        }
+            (Severity::Good, "absent; the group works without it".into())
+        };
+        Check::Member.finds(name, severity, observed(observation).with_remedy(remedy))
     };
     absent.map(report).collect()
 }
@@ -90,12 +88,20 @@ pub(super) fn condense(mut findings: Vec<Finding>) -> Vec<Finding> {
     let hidden: Vec<String> = findings.extract_if(.., is_hidden).map(|it| it.of).collect();
 
     if healthy > LINES_MAX {
-        findings
-            .insert(0, finding(Check::Member, &counted(healthy, "member"), Ok("reachable".into())));
+        let subject = counted(healthy, "member");
+        findings.insert(0, finding(Check::Member, &subject, Ok(observed("reachable"))));
     }
     if !hidden.is_empty() {
-        let text = format!("{}; `roundelay doctor --all` explains each", first_names(&hidden));
-        findings.push(finding(Check::Member, &counted(hidden.len(), "further agent"), Err(text)));
+        let names = first_names(&hidden);
+        let hint = "`roundelay doctor --all` explains each";
+        let problem = match hidden.len() {
+            // A single name would not do as a headline.
+            1 => observed(format!("{names}; {hint}")),
+            _ => observed(names).with_hint(hint),
+        };
+
+        let subject = counted(hidden.len(), "further agent");
+        findings.push(finding(Check::Member, &subject, Err(problem)));
     }
     findings
 }
@@ -103,7 +109,8 @@ pub(super) fn condense(mut findings: Vec<Finding>) -> Vec<Finding> {
 /// Reports the strays that call this agent, and the join addresses that refuse it.
 pub(super) fn other_groups(status: &v1::StatusResponse, failed: &[v1::FailedLink]) -> Vec<Finding> {
     let strays = status.strays.iter().cloned().map(OtherGroup::from).map(|stray| {
-        finding(Check::Member, stray.name.as_ref().unwrap_or(&stray.address), Err(stray.calls()))
+        let name = stray.name.as_ref().unwrap_or(&stray.address);
+        finding(Check::Member, name, Err(quoted(stray.calls())))
     });
 
     // A stray is refused at its join addresses, which the first finding explains.
@@ -111,7 +118,7 @@ pub(super) fn other_groups(status: &v1::StatusResponse, failed: &[v1::FailedLink
     let refusals = unnamed.map(|link| {
         let text =
             format!("{} cannot join a group through this address: {}", status.node, link.reason);
-        finding(Check::Member, &link.address, Err(text))
+        finding(Check::Member, &link.address, Err(quoted(text)))
     });
     strays.chain(refusals).collect()
 }
@@ -142,50 +149,57 @@ fn reachability(
     let is_gone = status.view > 0 && !member.member && member.state() != v1::member::State::Up;
     let waits_for_others = !status.waiting_for.is_empty() && !status.waiting_for.contains(name);
 
+    let reachable = |rest: &str| observed_at(address, |at| format!("reachable at {at}{rest}"));
+    let responds_but =
+        |fault: &str| observed_at(address, |at| format!("responds at {at}, but {fault}"));
+
     let found = match (probe.as_ref().map_err(Failure::text), evidence.refusal(name)) {
-        (Ok(_), None) if is_gone => Err(format!(
-            "responds at {address}, but is not in the group; `roundelay doctor` on that machine shows why"
-        )),
+        (Ok(_), None) if is_gone => Err(responds_but("is not in the group")
+            .with_hint("`roundelay doctor` on that machine shows why")),
         (Err(why), refusal) if is_gone => {
             let why = refusal.unwrap_or(why);
             let effect = if status.quorum { "works without it" } else { "has removed it" };
-            Err(format!("gone; the group {effect} ({why}). {}", remedy_for_absent(name, evidence)))
+            Err(observed(format!("gone; the group {effect} ({why})"))
+                .with_remedy(remedy_for_absent(name, evidence)))
         }
-        (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
-        (Err(why), _) if address.is_empty() => Err(format!("not reachable: {why}")),
+        (_, Some(reason)) => {
+            Err(quoted(format!("{from} cannot connect to it at {address}: {reason}")))
+        }
+        (Err(why), _) if address.is_empty() => Err(observed(format!("not reachable: {why}"))),
         (Err(why), _) if probe.as_ref().is_err_and(Failure::is_of_dns) => {
-            Err(format!("{from} cannot resolve {address}: {why}; repair DNS, or correct that name"))
+            Err(observed(format!("{from} cannot resolve {address}: {why}"))
+                .with_hint("repair DNS, or correct that name"))
         }
-        (Err(why), _) => Err(format!(
-            "not reachable at {address}: {why}; check that it is running and that no firewall blocks the port"
-        )),
-        (Ok(probe), _) if probe.drains => Err(
-            "draining: it leaves when its commands have ended; restart no other member until it is back".into(),
-        ),
+        (Err(why), _) => Err(observed_at(address, |at| format!("not reachable at {at}: {why}"))
+            .with_hint("check that it is running and that no firewall blocks the port")),
+        (Ok(probe), _) if probe.drains => {
+            Err(observed("draining: it leaves when its commands have ended")
+                .with_hint("restart no other member until it is back"))
+        }
         // An observer has no links to most members.
-        (Ok(_), _) if evidence.is_observer() => Ok(format!("reachable at {address}")),
+        (Ok(_), _) if evidence.is_observer() => Ok(reachable("")),
         // A restarted agent that waits for other members cannot join before they are back.
-        (Ok(probe), _) if probe.in_group && waits_for_others => Ok(format!("reachable at {address}")),
+        (Ok(probe), _) if probe.in_group && waits_for_others => Ok(reachable("")),
         (Ok(probe), _) if status.view == 0 && probe.in_group => {
-            Err(format!("in a group without {from}; the log of {from} shows how it can join"))
+            Err(observed(format!("in a group without {from}"))
+                .with_hint(format!("the log of {from} shows how it can join")))
         }
-        (Ok(_), _) if member.state() != v1::member::State::Up => Err(format!(
-            "responds at {address}, but has no connection to {from}; the logs of both may show why"
-        )),
-        (Ok(probe), _) if !probe.reaches(from) => Err(format!(
-            "responds at {address}, but cannot reach {from}; make sure that it can connect to the --listen or \
-             --advertise address of {from}"
-        )),
+        (Ok(_), _) if member.state() != v1::member::State::Up => {
+            Err(responds_but(&format!("has no connection to {from}"))
+                .with_hint("the logs of both may show why"))
+        }
+        (Ok(probe), _) if !probe.reaches(from) => {
+            let hint = format!(
+                "make sure that it can connect to the --listen or --advertise address of {from}"
+            );
+            Err(responds_but(&format!("cannot reach {from}")).with_hint(hint))
+        }
         // The first finding says why there is no group.
-        (Ok(_), _) if status.view == 0 => {
-            Ok(format!("reachable at {address}, and not a member either"))
-        }
-        (Ok(_), _) if !member.member => {
-            Err(format!("responds at {address}, but is not in the group"))
-        }
+        (Ok(_), _) if status.view == 0 => Ok(reachable(", and not a member either")),
+        (Ok(_), _) if !member.member => Err(responds_but("is not in the group")),
         (Ok(probe), _) => {
             let ms = probe.took.as_secs_f64() * 1000.0;
-            Ok(format!("reachable at {address} in {ms:.1} ms, and can reach {from}"))
+            Ok(reachable(&format!(" in {ms:.1} ms, and can reach {from}")))
         }
     };
     finding(Check::Member, name, found)
@@ -193,20 +207,20 @@ fn reachability(
 
 /// Reports a node outside the view without a probe.
 fn outsider(node: &v1::Member, evidence: &Evidence<'_>) -> Finding {
-    let text = if node.state() == v1::member::State::Up {
-        "running, but not in the group; its log shows why".into()
+    let problem = if node.state() == v1::member::State::Up {
+        observed("running, but not in the group").with_hint("its log shows why")
     } else {
-        format!("not connected. {}", remedy_for_absent(&node.name, evidence))
+        observed("not connected").with_remedy(remedy_for_absent(&node.name, evidence))
     };
-    finding(Check::Member, &node.name, Err(text))
+    finding(Check::Member, &node.name, Err(problem))
 }
 
 fn dead_observer(member: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
     let v1::Member { name, address, observer, dispensable, .. } = member;
     (*observer && !dispensable && member.state() == v1::member::State::Down).then(|| {
         let remedy = remedy_for_absent(name, evidence);
-        let text = format!("gone; this observer was last at {address}. {remedy}");
-        finding(Check::Member, name, Err(text))
+        let gone = observed_at(address, |at| format!("gone; this observer was last at {at}"));
+        finding(Check::Member, name, Err(gone.with_remedy(remedy)))
     })
 }
 
@@ -244,7 +258,7 @@ mod tests {
     fn many_findings_are_condensed() {
         let subjects = |healthy: usize, problems: usize| {
             let verdict =
-                |index| if index < healthy { Ok(String::new()) } else { Err(String::new()) };
+                |index| if index < healthy { Ok(observed("")) } else { Err(observed("")) };
             let about = |index: usize| finding(Check::Member, &index.to_string(), verdict(index));
             let findings = condense((0..healthy + problems).map(about).collect());
             findings.into_iter().map(|finding| finding.of).collect::<Vec<_>>().join(",")

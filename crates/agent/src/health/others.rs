@@ -2,6 +2,7 @@
 
 use super::{
     certificate::certificate,
+    description::{observed, quoted},
     disk::disk,
     evidence::Evidence,
     finding::{Check, finding},
@@ -23,7 +24,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
                 let text = format!(
                     "on {name}: the check has failed: {cause}; run `roundelay doctor` there"
                 );
-                findings.push(finding(Check::Disk, name, Err(text)));
+                findings.push(finding(Check::Disk, name, Err(quoted(text))));
                 continue;
             }
             _ => continue,
@@ -34,7 +35,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
             (Check::Disk, disk(examined.disk.as_ref())),
         ] {
             if let Err(problem) = verdict {
-                findings.push(finding(check, name, Err(format!("on {name}: {problem}"))));
+                findings.push(finding(check, name, Err(problem.on_machine(name))));
             }
         }
     }
@@ -50,14 +51,16 @@ fn other_keys(evidence: &Evidence<'_>) -> Option<Finding> {
         return None;
     }
 
-    let cause = if own.valid_until == 0 {
-        "the keys differ. Give all machines the same key file"
+    let (cause, remedy) = if own.valid_until == 0 {
+        ("the keys differ", "Give all machines the same key file")
     } else {
-        "one side does not accept the certificate of the other. Check the authorities and the expiry dates"
+        (
+            "one side does not accept the certificate of the other",
+            "Check the authorities and the expiry dates",
+        )
     };
-    let text = format!(
-        "new connections to {} fail, because {cause} before any agent restarts",
-        first_names(&names)
-    );
-    Some(finding(Check::Certificate, "", Err(text)))
+    let problem =
+        observed(format!("new connections to {} fail, because {cause}", first_names(&names)))
+            .with_remedy(format!("{remedy} before any agent restarts"));
+    Some(finding(Check::Certificate, "", Err(problem)))
 }

@@ -1,5 +1,6 @@
 //! Judges the named subscribers of this machine, for `doctor` and the dashboard.
 
+use super::description::{Description, observed};
 use crate::{
     message_log::MessageLog,
     messages::{
@@ -40,7 +41,7 @@ impl State {
 }
 
 /// Returns the subscribers that are not well, each with the reason and the remedy.
-pub(crate) async fn check(messages: &Messages, log: &MessageLog) -> Vec<(String, String)> {
+pub(crate) async fn check(messages: &Messages, log: &MessageLog) -> Vec<(String, Description)> {
     let subscribers = messages.subscribers.list();
     if subscribers.is_empty() {
         return Vec::new();
@@ -54,17 +55,20 @@ pub(crate) async fn check(messages: &Messages, log: &MessageLog) -> Vec<(String,
         .collect()
 }
 
-fn trouble(subscriber: &Subscriber, lag: &Lag) -> Option<String> {
-    match State::of(subscriber, lag) {
-        State::Running | State::Stopped => None,
-        State::Skipping => Some(format!(
-            "its handler fails, so it has skipped {} since the last success. The output of the subscriber shows why. \
-             With --on-failure stop, it skips nothing",
-            counted(subscriber.skipped as usize, "message")
-        )),
-        State::Behind { waited_ms } => Some(format!(
-            "a message has waited for it for {}. Check whether it hangs, retries or is too slow",
-            lasting(waited_ms)
-        )),
-    }
+fn trouble(subscriber: &Subscriber, lag: &Lag) -> Option<Description> {
+    let (observation, remedy) = match State::of(subscriber, lag) {
+        State::Running | State::Stopped => return None,
+        State::Skipping => {
+            let skipped = counted(subscriber.skipped as usize, "message");
+            (
+                format!("its handler fails, so it has skipped {skipped} since the last success"),
+                "The output of the subscriber shows why. With --on-failure stop, it skips nothing",
+            )
+        }
+        State::Behind { waited_ms } => (
+            format!("a message has waited for it for {}", lasting(waited_ms)),
+            "Check whether it hangs, retries or is too slow",
+        ),
+    };
+    Some(observed(observation).with_remedy(remedy))
 }

@@ -1,6 +1,6 @@
 //! Reads the state of the group from the status of an agent, without probes.
 
-use super::finding::{Check, is_problem, without_remedy};
+use super::finding::{Check, is_problem};
 use roundelay_client::api::{
     obstacle::{missing, obstacle},
     readiness::Subject,
@@ -117,7 +117,7 @@ fn names_are(names: &[&str], noun: &str, state: &str) -> String {
 /// Names the fault of the network, if it explains a problem.
 fn network_fault(findings: &[Finding]) -> Option<&str> {
     let network = findings.iter().find(|it| it.check == Check::Network.name())?;
-    findings.iter().any(|it| it.cause == network.subject).then(|| without_remedy(&network.text))
+    findings.iter().any(|it| it.cause == network.subject).then_some(&network.observation)
 }
 
 /// Names the problem that stops this agent, or is about to.
@@ -164,8 +164,8 @@ mod tests {
     #[test]
     fn group_is_good_only_after_its_checks() {
         let summary = |findings| summarize(&working(), 3, findings);
-        let failed = [Check::Job.finds("backup", Severity::Problem, String::new())];
-        let paused = [Check::Job.finds("backup", Severity::Warning, String::new())];
+        let failed = [Check::Job.finds("backup", Severity::Problem, <_>::default())];
+        let paused = [Check::Job.finds("backup", Severity::Warning, <_>::default())];
 
         assert_eq!(summary(None).0, Severity::Unknown);
         assert_eq!(summary(Some(&[])), (Severity::Good, "All 3 members are online".into()));
@@ -180,7 +180,7 @@ mod tests {
         let (_, text) = summarize(&status, 2, Some(&[]));
         assert_eq!(text, "3 machines are gone: c, d, e; 2 members are online");
 
-        let paused = [Check::Job.finds("backup", Severity::Warning, String::new())];
+        let paused = [Check::Job.finds("backup", Severity::Warning, <_>::default())];
         let (_, text) = summarize(&working(), 3, Some(&paused));
         assert_eq!(text, "1 warning: job backup; 3 members are online");
     }

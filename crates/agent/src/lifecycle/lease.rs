@@ -22,7 +22,7 @@ pub(super) async fn report(own: Lease, group: Arc<GroupState>, has_data_dir: boo
         );
         output.stderr_line(text).await;
     }
-    if let Some(text) = ignored_lease(own.chosen_ms(), lease_ms) {
-        output.stderr_line(format!("warning: {text}")).await;
+    if let Some(ignored) = ignored_lease(own.chosen_ms(), lease_ms) {
+        output.stderr_line(format!("warning: {}", ignored.text)).await;
     }
 }

@@ -1,14 +1,14 @@
 //! Turns findings into short lines for the dashboard and `top`. Their whole texts, with the remedies, appear on request.
 
 use super::labels::Labels;
-use roundelay_client::api::v1::Finding;
+use roundelay_client::api::{v1::Finding, versions};
 use roundelay_program::output::grouped;
 use serde::Serialize;
 
 /// The subjects of a line have at most this many characters, unless the first one is longer.
 const SUBJECTS_WIDTH: usize = 28;
 
-/// The line for a finding, and for all others that have the same check, severity and observation.
+/// The line for a finding, and for all others that have the same check, severity and headline.
 #[derive(Debug, Serialize)]
 pub struct FindingLine {
     pub subject: String,
@@ -24,7 +24,7 @@ impl FindingLine {
 
         let mut lines: Vec<Self> = Vec::new();
         for (index, finding) in findings.iter().enumerate() {
-            let observation = labels.in_text(&observation(finding));
+            let observation = labels.in_text(&versions::headline(finding));
             let is_equal = |line: &&mut Self| {
                 line.observation == observation && kind(line.findings[0]) == kind(index)
             };
@@ -42,41 +42,6 @@ impl FindingLine {
         }
         lines
     }
-}
-
-/// The first clause of a finding. A single word, such as "gone", keeps the clause that explains it.
-fn observation(finding: &Finding) -> String {
-    let text = &finding.text;
-    let first_word = text.find(' ').unwrap_or(0);
-    let is_end = |at: &usize| {
-        let (before, rest) = text.split_at(*at);
-        *at > first_word
-            && rest[1..].starts_with(' ')
-            && before.matches('(').count() == before.matches(')').count()
-    };
-    let end = text.match_indices(['.', ';']).map(|(at, _)| at).find(is_end);
-
-    let clause = &text[..end.unwrap_or(text.len())];
-    let shorter = match finding.check.as_str() {
-        "member" => without_address(clause),
-        "job" => without_time(clause),
-        _ => None,
-    };
-    shorter.unwrap_or_else(|| clause.into())
-}
-
-/// Each machine has an address of its own, which would make equal findings differ.
-fn without_address(clause: &str) -> Option<String> {
-    let (before, rest) = clause.split_once(" at ")?;
-    let address = rest.split(' ').next()?.trim_end_matches([':', ',']);
-    address.rsplit_once(':')?.1.parse::<u16>().ok()?;
-    Some(format!("{before} at its address{}", &rest[address.len()..]))
-}
-
-/// The time of a run would push its result off the line.
-fn without_time(clause: &str) -> Option<String> {
-    let (_, rest) = clause.strip_prefix("the run for ")?.split_once(" on ")?;
-    Some(format!("the run on {rest}"))
 }
 
 /// Lists as many names as fit, and counts the others.

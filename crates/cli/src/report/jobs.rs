@@ -118,7 +118,7 @@ impl DroppedLine {
 impl From<v1::JobInfo> for JobLine {
     fn from(job: v1::JobInfo) -> Self {
         let job = if job.name.is_empty() { complete(job) } else { job };
-        let finding = |v1::JobFinding { text, warning }| JobFinding { text, warning };
+        let finding = |v1::JobFinding { text, warning, .. }| JobFinding { text, warning };
         let dropped = |v1::DroppedTimes { first_ms, last_ms, reason }| DroppedLine {
             first_ms,
             last_ms,

@@ -87,3 +87,45 @@ pub fn lacks_schedules(error: &Status) -> bool {
 pub fn is_break(lost: &v1::Lost) -> bool {
     lost.broken.unwrap_or_else(|| lost.reason.contains("was broken by "))
 }
+
+/// Returns the headline of a finding. Up to version 0.1.4, and if the finding quotes another message, it has to be cut
+/// from the text.
+pub fn headline(finding: &v1::Finding) -> String {
+    if !finding.headline.is_empty() {
+        return finding.headline.clone();
+    }
+
+    let clause = first_clause(&finding.text);
+    let shorter = match finding.check.as_str() {
+        "member" => without_address(clause),
+        "job" => without_time(clause),
+        _ => None,
+    };
+    shorter.unwrap_or_else(|| clause.into())
+}
+
+/// A single word, such as "gone", keeps the clause that explains it.
+fn first_clause(text: &str) -> &str {
+    let first_word = text.find(' ').unwrap_or(0);
+    let is_end = |at: &usize| {
+        let (before, rest) = text.split_at(*at);
+        *at > first_word
+            && rest[1..].starts_with(' ')
+            && before.matches('(').count() == before.matches(')').count()
+    };
+
+    let end = text.match_indices(['.', ';']).map(|(at, _)| at).find(is_end);
+    &text[..end.unwrap_or(text.len())]
+}
+
+fn without_address(clause: &str) -> Option<String> {
+    let (before, rest) = clause.split_once(" at ")?;
+    let address = rest.split(' ').next()?.trim_end_matches([':', ',']);
+    address.rsplit_once(':')?.1.parse::<u16>().ok()?;
+    Some(format!("{before} at its address{}", &rest[address.len()..]))
+}
+
+fn without_time(clause: &str) -> Option<String> {
+    let (_, rest) = clause.strip_prefix("the run for ")?.split_once(" on ")?;
+    Some(format!("the run on {rest}"))
+}

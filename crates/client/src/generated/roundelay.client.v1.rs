@@ -420,6 +420,16 @@ pub struct JobFinding {
     /// Whether this may be intended.
     #[prost(bool, tag = "2")]
     pub warning: bool,
+    /// The parts of `text`, as in `Finding`. Agents up to version 0.1.4 set none of these fields.
+    #[prost(string, tag = "3")]
+    pub observation: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub remedy: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub headline: ::prost::alloc::string::String,
+    /// Whether the finding is that the job has not run in time.
+    #[prost(bool, tag = "6")]
+    pub overdue: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PauseJobRequest {
@@ -1064,6 +1074,16 @@ pub struct Finding {
     /// The subject of an earlier finding that explains this one, and has the remedy. Otherwise empty.
     #[prost(string, tag = "6")]
     pub cause: ::prost::alloc::string::String,
+    /// The part of `text` that says what the check has found. This and the next two fields are empty if `text` quotes
+    /// another message, such as the error of a link, and in the answers of agents up to version 0.1.4.
+    #[prost(string, tag = "7")]
+    pub observation: ::prost::alloc::string::String,
+    /// The part of `text` that says what to do, if there is one.
+    #[prost(string, tag = "8")]
+    pub remedy: ::prost::alloc::string::String,
+    /// The observation for a list, without details. Machines with the same problem have the same headline.
+    #[prost(string, tag = "9")]
+    pub headline: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExamineRequest {}

@@ -1,5 +1,6 @@
 use super::*;
 use crate::health::{checks::check_all, evidence::Facts, probe::Probe, summary::summarize};
+use roundelay_client::api::versions;
 use v1::member::State;
 
 /// The facts of the agent a. Each letter names a node.
@@ -85,7 +86,7 @@ fn machine_that_reaches_nobody_suspects_itself() {
 fn every_agent_names_the_two_that_cannot_connect() {
     let third = trouble(&facts("ab", "bc", true), Ok(member("b", "a")), Ok(outsider("c", "a")));
     assert_eq!(causes(&third), [("network", ""), ("c", "network")]);
-    assert_eq!(without_remedy(&third[0].text), "no connection between b and c");
+    assert_eq!(third[0].observation, "no connection between b and c");
     assert_eq!([third[0].severity(), third[1].severity()], [Severity::Warning, Severity::Problem]);
 
     let inside = facts("ab", "b", true);
@@ -111,4 +112,26 @@ fn separate_faults_keep_their_remedies() {
     refused.examined.failed_links.push(v1::FailedLink { peer: "b".into(), ..<_>::default() });
     let found = trouble(&refused, Ok(outsider("b", "")), closed());
     assert_eq!(causes(&found), [("a", ""), ("b", ""), ("c", "a")]);
+}
+
+#[test]
+fn headlines_equal_those_that_are_cut_from_the_text() {
+    let inside = facts("ab", "b", true);
+    let alone = facts("abc", "", false);
+    let cases = [
+        (&inside, Ok(member("b", "a")), silent()),
+        (&inside, Ok(member("b", "ac")), silent()),
+        (&inside, Ok(member("b", "")), Ok(outsider("c", "a"))),
+        (&alone, silent(), closed()),
+        (&alone, Ok(member("b", "c")), Ok(member("c", "b"))),
+    ];
+
+    for (facts, b, c) in cases {
+        for finding in check_all(facts, &[("b".into(), b), ("c".into(), c)].into(), true) {
+            let released = Finding { headline: String::new(), ..finding.clone() };
+            assert_eq!(finding.headline, versions::headline(&released));
+            assert!(finding.text.starts_with(&finding.observation), "{finding:?}");
+            assert!(finding.text.ends_with(&finding.remedy), "{finding:?}");
+        }
+    }
 }

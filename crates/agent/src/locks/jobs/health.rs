@@ -1,6 +1,7 @@
 //! When a job runs next, when it is overdue, and what is wrong with it.
 
 use super::{format_time, jobs_command, started_runs, timing_of};
+use crate::health::description::{Description, observed};
 use roundelay::{
     calendar::Calendar,
     jobs::{Attempt, Cause, Definition, Job, Schedule, Timing},
@@ -97,14 +98,16 @@ impl<'a> Health<'a> {
     }
 
     pub(super) fn findings(&self) -> Vec<JobFinding> {
-        let problems = [self.failure().or_else(|| self.delay()), self.disagreement()];
-        let warnings = [self.leftover(), self.pause()];
+        let overdue = |it: Description| JobFinding { overdue: true, ..it.into() };
+        let warning = |it: Description| JobFinding { warning: true, ..it.into() };
 
-        let problems =
-            problems.into_iter().flatten().map(|text| JobFinding { text, warning: false });
-        let warnings =
-            warnings.into_iter().flatten().map(|text| JobFinding { text, warning: true });
-        problems.chain(warnings).collect()
+        let findings = [
+            self.failure().map(JobFinding::from).or_else(|| self.delay().map(overdue)),
+            self.disagreement().map(JobFinding::from),
+            self.leftover().map(warning),
+            self.pause().map(warning),
+        ];
+        findings.into_iter().flatten().collect()
     }
 
     fn settled_ms(&self) -> Option<u64> {
@@ -112,7 +115,7 @@ impl<'a> Health<'a> {
     }
 
     /// Reports the runs that have failed since the job was last settled. A single one may still be made up for.
-    fn failure(&self) -> Option<String> {
+    fn failure(&self) -> Option<Description> {
         let ended = started_runs(self.job).rev().skip(self.is_running.into());
         let failed = ended.take_while(|attempt| !attempt.has_succeeded());
         let settled_ms = self.settled_ms();
@@ -130,18 +133,22 @@ impl<'a> Health<'a> {
             None if last.is_broken => "was stopped with `unlock --break`".into(),
             None => "did not report back".into(),
         };
+
+        // The time of the run would push its result off the headline.
+        let time = self.time(last.slot_ms());
+        let mut failure = observed(format!("the run for {time} on {machine} {end}"))
+            .with_headline(format!("the run on {machine} {end}"));
+
         let machines: BTreeSet<_> =
             failed.iter().map(|attempt| &attempt.run.call.machine).collect();
-        let others = match machines.len() {
-            1 => String::new(),
-            count => format!("; it has failed on {count} machines since its last success"),
-        };
-
-        let time = self.time(last.slot_ms());
-        Some(format!("the run for {time} on {machine} {end}{others}. {MAKE_UP}"))
+        if let count @ 2.. = machines.len() {
+            failure = failure
+                .with_detail(&format!("it has failed on {count} machines since its last success"));
+        }
+        Some(failure.with_remedy(MAKE_UP))
     }
 
-    fn delay(&self) -> Option<String> {
+    fn delay(&self) -> Option<Description> {
         self.overdue_ms().filter(|overdue_ms| *overdue_ms < self.now_ms)?;
 
         let settled_ms = self.settled_ms()?;
@@ -166,10 +173,10 @@ impl<'a> Health<'a> {
                 self.command("--forget")
             )
         };
-        Some(format!("overdue: {missed}. {remedy}"))
+        Some(observed(format!("overdue: {missed}")).with_remedy(remedy))
     }
 
-    fn disagreement(&self) -> Option<String> {
+    fn disagreement(&self) -> Option<Description> {
         let recent = self.job.in_turn().rev().take(COMPARED_RUNS);
         let recent: Vec<&Attempt> = recent.collect();
         let (last, earlier) = recent.split_first()?;
@@ -182,28 +189,28 @@ impl<'a> Health<'a> {
         let other = earlier.next()?;
         earlier.find(is_alike)?;
 
-        Some(format!(
-            "machines disagree, so it runs too often: {} uses {}, and {} uses {}. Give all machines \
-             the same --schedule and --timezone",
+        let observation = format!(
+            "machines disagree, so it runs too often: {} uses {}, and {} uses {}",
             last.run.call.machine,
             timing_of(last),
             other.run.call.machine,
             timing_of(other)
-        ))
+        );
+        Some(
+            observed(observation)
+                .with_remedy("Give all machines the same --schedule and --timezone"),
+        )
     }
 
-    fn leftover(&self) -> Option<String> {
+    fn leftover(&self) -> Option<Description> {
         leftover(self.job).filter(|_| self.is_running)
     }
 
-    fn pause(&self) -> Option<String> {
+    fn pause(&self) -> Option<Description> {
         let pause = self.job.paused()?;
         let time = self.time(pause.time_ms);
-        Some(format!(
-            "paused on {} at {time}; {} ends that",
-            pause.machine,
-            self.command("--resume")
-        ))
+        let hint = format!("{} ends that", self.command("--resume"));
+        Some(observed(format!("paused on {} at {time}", pause.machine)).with_hint(hint))
     }
 
     fn time(&self, time_ms: u64) -> String {
@@ -235,13 +242,14 @@ pub(super) fn next_due_ms(attempt: &Attempt) -> Option<u64> {
 }
 
 /// Names the process that keeps the lock of an unfinished run, and the remedy.
-pub(super) fn leftover(job: &Job) -> Option<String> {
+pub(super) fn leftover(job: &Job) -> Option<Description> {
     let last = job.last().filter(|last| last.run.outcome.is_none())?;
-    Some(format!(
-        "its command on {} has ended, but {} still holds the lock. End that process, and add --close to the job",
-        last.run.call.machine,
-        last.leftover.as_ref()?
-    ))
+    let machine = &last.run.call.machine;
+    let process = last.leftover.as_ref()?;
+
+    let observation =
+        format!("its command on {machine} has ended, but {process} still holds the lock");
+    Some(observed(observation).with_remedy("End that process, and add --close to the job"))
 }
 
 /// Returns whether two schedules mean the same.
@@ -316,6 +324,20 @@ pub(super) mod tests {
             Health::new(&job, true, FRIDAY + 9 * HOUR).overdue_ms(),
             Some(FRIDAY + 3 * HOUR)
         );
+    }
+
+    #[test]
+    fn findings_have_their_parts_as_fields() {
+        let first =
+            |job, hour: u64| Health::new(&job, false, FRIDAY + hour * HOUR).findings().remove(0);
+
+        let failed = first(job("@daily", &[(0, Some(0)), (24, Some(3))]), 25);
+        assert_eq!(failed.headline, "the run on web1 failed with exit code 3");
+        assert_eq!(failed.text, format!("{}. {MAKE_UP}", failed.observation));
+        assert_eq!(failed.remedy, MAKE_UP);
+        assert!(!failed.overdue);
+
+        assert!(first(job("@daily", &[(0, Some(0))]), 30).overdue);
     }
 
     #[test]

@@ -49,10 +49,10 @@ pub(crate) async fn all(table: &LockTable) -> Vec<v1::JobInfo> {
 /// Says which process keeps a lock although the command of its job has ended.
 pub(crate) async fn leftover_under(lock: &LockName, table: &LockTable) -> Option<String> {
     for job in table.node.job_histories().await.iter().filter(|job| job.lock() == lock) {
-        if let Some(text) = health::leftover(job)
+        if let Some(leftover) = health::leftover(job)
             && is_running(job, table).await
         {
-            return Some(text);
+            return Some(leftover.text);
         }
     }
     None

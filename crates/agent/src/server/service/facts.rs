@@ -83,7 +83,7 @@ impl Service {
 
         for v1::JobInfo { lock, running, findings, .. } in jobs {
             for finding in findings.iter_mut().filter(|finding| !finding.warning) {
-                let is_waiting = !*running && finding.text.starts_with("overdue");
+                let is_waiting = !*running && finding.overdue;
 
                 if !has_majority {
                     explain_job(finding, NO_MAJORITY);
