@@ -254,7 +254,8 @@ fn wraps<E: Error + 'static>(error: &io::Error) -> bool {
 /// Opens a connection, and returns it with the IP address of the agent.
 async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
     let absent = |error| absent(address, error);
-    let stream = in_time(TcpStream::connect(&address.to_string())).await.map_err(absent)?;
+    let connected = TcpStream::connect(&address.to_string()).await;
+    let stream = connected.map_err(|error| absent(error.into()))?;
     let ip = stream.peer_addr().map_err(absent)?.ip();
     Ok((stream, ip))
 }

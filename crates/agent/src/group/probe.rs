@@ -2,7 +2,7 @@
 
 use roundelay::host::{
     clock::wall_time,
-    net::{TcpStream, lookup_host},
+    net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
 };
 use roundelay_client::{api::v1, web};
 use roundelay_program::output::without_codes;
@@ -108,22 +108,6 @@ impl Probe {
 }
 
 impl Failure {
-    /// Only the answer that a name does not exist says anything about its machine.
-    fn of_lookup(error: &io::Error) -> Self {
-        // The standard library passes on only the text of the resolver. These are from glibc, musl and macOS.
-        const NO_SUCH_NAME: [&str; 4] =
-            ["not known", "No address associated", "does not resolve", "no usable address"];
-
-        let text = without_codes(error.to_string());
-        if error.kind() == io::ErrorKind::NotFound
-            || NO_SUCH_NAME.iter().any(|it| text.contains(it))
-        {
-            Self::UnknownName(text)
-        } else {
-            Self::Unresolved(text)
-        }
-    }
-
     pub(crate) fn is_of_dns(&self) -> bool {
         matches!(self, Self::UnknownName(_) | Self::Unresolved(_))
     }
@@ -139,13 +123,23 @@ impl Failure {
     }
 }
 
-impl From<io::Error> for Failure {
-    fn from(error: io::Error) -> Self {
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Self {
         let text = without_codes(error.to_string());
 
-        match error.kind() {
-            io::ErrorKind::ConnectionRefused => Self::Absent(text),
-            _ => Self::Silent(text),
+        match error {
+            ConnectError::NoSuchName(_) => Self::UnknownName(text),
+            ConnectError::DnsFailed(_) => Self::Unresolved(text),
+            ConnectError::DnsTimedOut => {
+                Self::Unresolved(format!("no answer from DNS within {PROBE_TIMEOUT:?}"))
+            }
+            ConnectError::Unreachable(error) => match error.kind() {
+                io::ErrorKind::ConnectionRefused => Self::Absent(text),
+                io::ErrorKind::TimedOut => {
+                    Self::Silent(format!("no answer within {PROBE_TIMEOUT:?}"))
+                }
+                _ => Self::Silent(text),
+            },
         }
     }
 }
@@ -158,7 +152,10 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
     let started = Instant::now();
     let clock = wall_time();
     let deadline = started + PROBE_TIMEOUT;
-    let stream = connect(address, deadline).await?;
+
+    // The member may have moved, so silence at a remembered address would prove nothing.
+    let limit = TimeLimit::Until(deadline);
+    let stream = connect_by_name(address, Lookup::Fresh, limit, TcpStream::connect_to).await?;
 
     let answer = match timeout_at(deadline, web::introduction_over(stream)).await {
         Ok(answer) => answer.map_err(|error| without_codes(error.to_string())),
@@ -184,22 +181,6 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
         skew: skew(answer.time, clock, took),
         ..Probe::default()
     })
-}
-
-async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Failure> {
-    let Ok(found) = timeout_at(deadline, lookup_host(address)).await else {
-        return Err(Failure::Unresolved(format!("no answer from DNS within {PROBE_TIMEOUT:?}")));
-    };
-
-    let mut failure = Failure::Absent("its name has no address".into());
-    for address in found.map_err(|error| Failure::of_lookup(&error))? {
-        match timeout_at(deadline, TcpStream::connect(&address.to_string())).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => failure = error.into(),
-            Err(_) => return Err(Failure::Silent(format!("no answer within {PROBE_TIMEOUT:?}"))),
-        }
-    }
-    Err(failure)
 }
 
 /// The minimum difference between two clocks, given that the remote one was read at some time
@@ -235,7 +216,8 @@ mod tests {
 
     #[test]
     fn failing_resolver_is_no_sign_of_death() {
-        let life = |text| Life::of(&Err(Failure::of_lookup(&io::Error::other(text))), "web1", 1);
+        let failure = |text| ConnectError::of_lookup(io::Error::other(text)).into();
+        let life = |text| Life::of(&Err(failure(text)), "web1", 1);
 
         assert_eq!(life("Temporary failure in name resolution"), Life::Unidentified);
         assert_eq!(life("Name or service not known"), Life::Gone);

@@ -6,7 +6,7 @@ mod stream;
 
 pub use known_hosts::{Hosts, KnownHosts, find_host, find_own_host, remember_hosts};
 pub use listener::{Port, TcpListener};
-pub use stream::{SharedSocket, TcpStream};
+pub use stream::{ConnectError, Lookup, SharedSocket, TcpStream, TimeLimit, connect_by_name};
 
 use std::{
     io,

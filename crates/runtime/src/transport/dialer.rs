@@ -15,7 +15,7 @@ use super::{
 use crate::{
     backoff::Backoff,
     host::{
-        net::{TcpStream, find_host},
+        net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
         random,
     },
     sync::lock,
@@ -33,7 +33,7 @@ use std::{
 use tokio::{
     io::AsyncWriteExt as _,
     sync::{Notify, watch},
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 /// The pauses between attempts.
@@ -244,22 +244,14 @@ impl Connector {
     }
 
     async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
-        let addresses = timeout(HANDSHAKE_TIMEOUT, find_host(address)).await;
-        let addresses = addresses.map_err(|_| DialError::Timeout)?.map_err(DialError::Resolve)?;
-
-        let mut failure = DialError::Resolve(io::ErrorKind::NotFound.into());
-        for address in addresses {
-            // A separate task closes the connection gracefully if it succeeds after the timeout.
+        // A separate task closes the connection gracefully if it succeeds too late.
+        let open = |address| {
             let connecting = tokio::spawn(connect(address, self.open.clone()));
-            match timeout(HANDSHAKE_TIMEOUT, connecting).await {
-                Ok(Ok(Ok(io))) => return Ok(io),
-                Ok(Ok(Err(error))) => failure = DialError::Connect(error),
-                Ok(Err(failed)) => failure = DialError::Connect(io::Error::other(failed)),
-                Err(_) => failure = DialError::Connect(io::ErrorKind::TimedOut.into()),
-            }
-        }
+            async { connecting.await.map_err(io::Error::other)? }
+        };
 
-        Err(failure)
+        let limit = TimeLimit::EachStep(HANDSHAKE_TIMEOUT);
+        Ok(connect_by_name(address, Lookup::Remembered, limit, open).await?)
     }
 }
 
@@ -522,6 +514,18 @@ fn jittered(pause: Duration) -> Duration {
 /// Shortens the text of a peer for a log line, and removes its control characters.
 fn shorten(text: &str) -> String {
     text.chars().take(LINE_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+impl From<ConnectError> for DialError {
+    fn from(failed: ConnectError) -> Self {
+        match failed {
+            ConnectError::NoSuchName(error) | ConnectError::DnsFailed(error) => {
+                Self::Resolve(error)
+            }
+            ConnectError::DnsTimedOut => Self::Timeout,
+            ConnectError::Unreachable(error) => Self::Connect(error),
+        }
+    }
 }
 
 impl From<HandshakeError> for DialError {
