@@ -2,7 +2,7 @@
 
 use clap::{Arg, Args, Command, builder::TypedValueParser, parser::ValueSource};
 use roundelay::{Group, Name};
-use roundelay_client::address::Address;
+use roundelay_client::address::{Address, is_url};
 use roundelay_program::args::{Format, OutputArgs, Security, lease, time};
 use std::{
     ffi::OsStr,
@@ -161,7 +161,7 @@ pub fn is_file(target: &str) -> bool {
     let is_text = |ending: &OsStr| {
         ["txt", "json", "csv"].iter().any(|known| ending.eq_ignore_ascii_case(known))
     };
-    target.contains('/') || Path::new(target).extension().is_some_and(is_text)
+    (target.contains('/') && !is_url(target)) || Path::new(target).extension().is_some_and(is_text)
 }
 
 fn expected(text: &str) -> Result<usize, String> {

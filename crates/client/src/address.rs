@@ -29,7 +29,7 @@ pub enum Host {
 }
 
 impl Address {
-    /// Parses `host:port` or `host`. An IPv6 address needs brackets.
+    /// Parses `host:port`, `host`, or a URL with a port. An IPv6 address needs brackets.
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::parse_with_default(text, DEFAULT_PORT)
     }
@@ -37,6 +37,11 @@ impl Address {
     /// Like [`Address::parse`], with another default port.
     pub fn parse_with_default(text: &str, default_port: u16) -> Result<Self, String> {
         let (host, port) = split(text)?;
+        if port.is_none() && is_url(text) {
+            return Err(format!(
+                "{text:?} needs a port, because a scheme is not a port; write {host}:{default_port}"
+            ));
+        }
         if port.is_none() && parse_port(host).is_ok() {
             return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{text}"));
         }
@@ -66,8 +71,22 @@ pub fn is_loopback(ip: IpAddr) -> bool {
     ip.to_canonical().is_loopback()
 }
 
-/// Splits `host:port`. The host keeps its brackets.
+/// Whether `text` has a scheme, such as `http://`.
+pub fn is_url(text: &str) -> bool {
+    text.contains("://")
+}
+
+/// Returns the `host:port` of a URL. Other texts are returned unchanged.
+pub fn without_scheme(text: &str) -> &str {
+    match text.split_once("://") {
+        Some((_, rest)) => rest.split('/').next().unwrap_or(rest),
+        None => text,
+    }
+}
+
+/// Splits `host:port`, which may be part of a URL. The host keeps its brackets.
 fn split(text: &str) -> Result<(&str, Option<&str>), String> {
+    let text = without_scheme(text);
     let host_end = if text.starts_with('[') {
         text.find(']').ok_or_else(|| format!("{text:?} has no closing bracket"))? + 1
     } else if text.matches(':').count() > 1 {
@@ -222,5 +241,13 @@ mod tests {
         }
         assert!(Address::parse(&"a".repeat(64)).is_err());
         assert!(Address::parse(&["abcdefg"; 40].join(".")).is_err());
+    }
+
+    #[test]
+    fn url_with_a_port_is_an_address() {
+        for place in ["127.0.0.1:7464", "[::1]:1", "web1:80"] {
+            assert_eq!(Address::parse(&format!("http://{place}/")).unwrap().to_string(), place);
+        }
+        assert!(Address::parse("http://web1/").unwrap_err().ends_with("write web1:7464"));
     }
 }

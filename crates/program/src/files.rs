@@ -134,14 +134,6 @@ fn is_comment(line: &str) -> bool {
     ["#", "//", "```"].iter().any(|start| line.trim_start().starts_with(start))
 }
 
-/// The `host:port` of a URL. Other texts are returned unchanged.
-fn without_scheme(text: &str) -> &str {
-    match text.split_once("://") {
-        Some((_, rest)) => rest.split('/').next().unwrap_or(rest),
-        None => text,
-    }
-}
-
 /// Reads a text file and parses it.
 pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, Usage> {
     let file = path.display();

@@ -1,6 +1,6 @@
 //! The address of an agent, as clients name it: a host with a port, or the path of a socket.
 
-use super::Address;
+use super::{Address, is_url};
 use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -44,7 +44,7 @@ pub fn socket_path(address: &str) -> Option<&Path> {
 
     let path = Path::new(address);
     let is_path = address.contains('/') || path.extension().is_some_and(|ending| ending == "sock");
-    (is_path && !address.contains("://")).then_some(path)
+    (is_path && !is_url(address)).then_some(path)
 }
 
 /// Whether this is 127.0.0.1 or `::1`. An agent with a key serves local programs only there.

@@ -5,10 +5,10 @@ use super::{
     Entry, Mistake, ParseError, Parsed, Peer,
     columns::Columns,
     repair::{QUOTES, repaired},
-    without_duplicates, without_scheme,
+    without_duplicates,
 };
 use roundelay::Name;
-use roundelay_client::address::{Address, Host, parse_port};
+use roundelay_client::address::{Address, Host, parse_port, without_scheme};
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor},
@@ -93,7 +93,7 @@ fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
 /// Whether a field is the address of a node.
 fn is_address(value: &RawValue) -> Parsed<'_, bool> {
     Ok(match shape(value)? {
-        Shape::Text => Address::is_complete(without_scheme(&string(value, "text")?)),
+        Shape::Text => Address::is_complete(&string(value, "text")?),
         Shape::List(items) => {
             matches!(*items, [host, port] if host.get().starts_with('"') && parse_port(port.get()).is_ok())
         }

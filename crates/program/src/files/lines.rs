@@ -3,10 +3,9 @@
 
 use super::{
     Entry, Mistake, ParseError, Parsed, Peer, columns::Columns, is_comment, without_duplicates,
-    without_scheme,
 };
 use roundelay::Name;
-use roundelay_client::address::{Address, Host, parse_port};
+use roundelay_client::address::{Address, Host, is_url, parse_port, without_scheme};
 use std::net::IpAddr;
 
 /// Quotes that spreadsheets and word processors put around a value.
@@ -151,7 +150,7 @@ impl Header<'_> {
         }
 
         let port = match self.columns.port {
-            None if !Address::has_port(without_scheme(host)) => self.find_port(&cells)?,
+            None if !Address::has_port(host) => self.find_port(&cells)?,
             column => cell(column),
         };
         entry(cell(self.columns.name), host, port)
@@ -232,7 +231,7 @@ fn read_legacy(line: &str) -> Option<Entry<'_>> {
     let name = words.next()?;
     let host = words.next()?;
     let port = words.next();
-    if name.contains(INVISIBLE) {
+    if name.contains(INVISIBLE) || is_url(host) {
         return None;
     }
 
@@ -248,7 +247,7 @@ fn read_legacy(line: &str) -> Option<Entry<'_>> {
 /// Reads what follows a name: a host, perhaps a port, and further fields, which are ignored.
 fn named<'a>(name: &'a str, rest: &[&'a str]) -> Parsed<'a, Entry<'a>> {
     let host = rest[0];
-    let has_port = Address::has_port(without_scheme(host));
+    let has_port = Address::has_port(host);
     let further = if has_port { &rest[1..] } else { rest.get(2..).unwrap_or_default() };
     if has_value(further) {
         let word = further[0];
@@ -275,7 +274,7 @@ fn entry<'a>(
     let wrong_host = |reason| Mistake::new(host, reason);
 
     let address = match port_word {
-        None if place != host && !Address::has_port(place) => {
+        None if is_url(host) && !Address::has_port(place) => {
             return Err(wrong_host(format!("{host:?} has no port; write {example} {place}:7001")));
         }
         None => Address::parse(place).map_err(wrong_host)?,
@@ -309,9 +308,8 @@ fn has_value(words: &[&str]) -> bool {
 
 /// Whether this can only be an address: an IP address, a URL, or `host:port`.
 fn is_address(text: &str) -> bool {
-    let place = without_scheme(text);
-    let is_ip = place.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    is_ip || place != text || Address::is_complete(place)
+    let is_ip = text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    is_ip || is_url(text) || Address::is_complete(text)
 }
 
 /// The words of a line, without punctuation around them.

@@ -154,3 +154,17 @@ fn agent_can_change_its_address() {
     }
     group.stop();
 }
+
+#[test]
+fn address_is_accepted_as_the_agent_prints_it() {
+    let mut group = Group::joined(1, "");
+    let url = format!("http://{}/", group.address(0));
+    group.dir.run(&format!("members --agent {url}")).prints(0, "web1");
+
+    let [port] = free_ports();
+    group.dir.write("web2.toml", format!("listen = \"127.0.0.1:{port}\"\njoin = \"{url}\"\n"));
+    let mut second = group.dir.start("agent --name web2 --config web2.toml");
+    second.wait_view_size(2);
+    second.stop();
+    group.stop();
+}
