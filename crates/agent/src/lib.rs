@@ -51,7 +51,7 @@ mod status;
 mod systemd;
 
 pub use self::http::{dashboard, guarded};
-pub use lifecycle::{hosted, reload::ReadSettings, run};
+pub use lifecycle::{check, hosted, reload::ReadSettings, run};
 pub use options::Options;
 pub use picture::{findings::FindingLine, labels::Labels};
 pub use server::entrance::{GUESTS, accept};

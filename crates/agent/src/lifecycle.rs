@@ -26,6 +26,7 @@ use crate::{
 use daemon::Daemon;
 use exit::Exit;
 use futures_util::future::LocalBoxFuture;
+use listing::Listing;
 use reload::{ReadSettings, Reload};
 use roundelay::host::net::{Hosts, remember_hosts};
 use roundelay_program::{
@@ -53,6 +54,22 @@ pub fn run(
     Box::pin(run_until_exit(args, context, level, read_settings))
 }
 
+/// Fails with the error of an agent that would refuse these settings. Opens no port, and writes no file.
+pub fn check(mut args: Agent) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(async move {
+        Entrance::check(&args)?;
+
+        // These steps would open the data directory, which belongs to the agent that may be running.
+        let data_dir = args.data_dir.take();
+        let name = identity::own_name(&args)?;
+        let listing = Listing::preview(&args, name).await?;
+        args.data_dir = data_dir;
+
+        identity::usable_credentials(&args, &listing.own.name)?;
+        Startup::check(&args, listing).await
+    })
+}
+
 async fn run_until_exit(
     args: Agent,
     context: Context,
@@ -73,7 +90,7 @@ async fn run_until_exit(
     };
 
     let exit = if let Some(startup) = prepared {
-        serve(&args, startup, &context, &mut entrance, reload, Some(hosts), None).await
+        Box::pin(serve(&args, startup, &context, &mut entrance, reload, Some(hosts), None)).await
     } else {
         entrance.server.close().await;
         Ok(Some(Exit::ListChanged))

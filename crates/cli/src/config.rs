@@ -7,8 +7,8 @@
 mod file;
 
 use clap::{
-    Arg, ArgAction, Args as _, Command, ValueHint,
-    error::{ContextKind, ContextValue},
+    Arg, ArgAction, Args as _, Command, FromArgMatches as _, ValueHint,
+    error::{ContextKind, ContextValue, ErrorKind},
 };
 use file::File;
 use roundelay::Name;
@@ -22,10 +22,15 @@ use std::{
     error::Error as _,
     ffi::OsString,
     path::{Path, PathBuf},
+    time::Duration,
 };
+use tokio::time::timeout;
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
+
+/// How long the checks of the agent may wait for DNS.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The settings that an agent would run with.
 #[derive(Debug)]
@@ -35,6 +40,8 @@ pub(crate) struct Settings {
     pub(crate) list: Vec<Setting>,
     /// The error for the first value that the agent will refuse.
     pub(crate) flaw: Option<Usage>,
+    /// The settings as the command line of an agent.
+    pub(crate) agent_flags: Vec<OsString>,
 }
 
 /// A setting of the agent.
@@ -92,7 +99,28 @@ pub(crate) fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, U
         }
     });
     let file = file.path.map(|path| path.display().to_string());
-    Ok(Settings { file, list: settings.collect(), flaw: first_flaw(&chosen) })
+    let of_agent = chosen.iter().filter(|entry| name(entry.arg) != "agent");
+    let agent_flags = of_agent.flat_map(Entry::flags).collect();
+    Ok(Settings { file, list: settings.collect(), flaw: first_flaw(&chosen), agent_flags })
+}
+
+/// Returns the reason why an agent would refuse these flags, although each one is valid.
+pub(crate) async fn refusal(flags: Vec<OsString>) -> Option<String> {
+    let parser = Agent::augment_args(Command::new("agent")).no_binary_name(true);
+    let parsed = parser.try_get_matches_from(flags).and_then(|it| Agent::from_arg_matches(&it));
+
+    match parsed {
+        Ok(args) => {
+            let checked = timeout(CHECK_TIMEOUT, roundelay_agent::check(args)).await.ok()?;
+            checked.err().map(|error| format!("{error:#}"))
+        }
+        Err(error) => Some(match (error.kind(), error.get(ContextKind::InvalidArg)) {
+            (ErrorKind::MissingRequiredArgument, Some(missing)) => {
+                format!("it also needs {missing}")
+            }
+            (kind, _) => kind.to_string(),
+        }),
+    }
 }
 
 /// The default of a flag, unless it has none or is a switch.

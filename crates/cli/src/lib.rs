@@ -134,8 +134,16 @@ async fn run(command: Command, line: &[OsString], terminal: &Terminal) -> anyhow
 async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<ExitCode> {
     let output = Output::start(output.format, None, Shutdown::new());
     let ended = match config::show(&Cli::command(), config) {
-        Ok(Settings { file, list, flaw }) => {
+        Ok(Settings { file, list, flaw, agent_flags }) => {
             output.report(Answer::Settings { file, settings: list }).await;
+
+            // The command line of the agent may add what is missing, so this is no error.
+            if flaw.is_none()
+                && let Some(reason) = config::refusal(agent_flags).await
+            {
+                let warning = "warning: an agent with only these settings would not start";
+                output.stderr_line(format!("{warning}: {reason}")).await;
+            }
             flaw.map_or(Ok(ExitCode::SUCCESS), |flaw| Err(flaw.into()))
         }
         Err(error) => Err(error.into()),

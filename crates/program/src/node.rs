@@ -106,16 +106,32 @@ pub async fn launch(
     configure: impl FnOnce(Builder) -> Builder,
 ) -> anyhow::Result<(Node, Events, Rumors)> {
     let listen = listen_address(peers.named(name)?, listen)?;
-    let mut builder = security.apply(Node::builder(name).listen(listen.to_string()));
-    for peer in &peers.list {
-        builder = builder.peer(peer.name.as_str(), peer.address.to_string());
-    }
-    let mut builder = configure(builder);
+    let mut builder = configure(node_builder(peers, name, &listen, security));
 
     let events = builder.events();
     let rumors = builder.subscribe_all();
     let node = builder.start().await.map_err(|error| start_error(error, name, &listen))?;
     Ok((node, events, rumors))
+}
+
+/// Fails like [`launch`] if the node would refuse its configuration. Starts nothing.
+pub async fn check_launch(
+    peers: &Peers,
+    name: &str,
+    listen: &Address,
+    security: &Security,
+    configure: impl FnOnce(Builder) -> Builder,
+) -> anyhow::Result<()> {
+    let builder = configure(node_builder(peers, name, listen, security));
+    builder.check_start().await.map_err(|error| start_error(error, name, listen))
+}
+
+fn node_builder(peers: &Peers, name: &str, listen: &Address, security: &Security) -> Builder {
+    let mut builder = security.apply(Node::builder(name).listen(listen.to_string()));
+    for peer in &peers.list {
+        builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+    }
+    builder
 }
 
 /// Adds the data directory, if one was given.

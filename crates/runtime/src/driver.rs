@@ -48,7 +48,7 @@ mod peers;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
 mod requests;
-mod sockets;
+pub(crate) mod sockets;
 pub(crate) mod start;
 mod timers;
 

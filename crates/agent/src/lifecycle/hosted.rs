@@ -41,7 +41,8 @@ pub fn run(
         let mut entrance = Entrance::open(&args)?;
 
         let exit =
-            serve(&args, startup, &context, &mut entrance, reload, None, Some(started)).await?;
+            Box::pin(serve(&args, startup, &context, &mut entrance, reload, None, Some(started)))
+                .await?;
         anyhow::ensure!(exit.is_none(), "the agent has given up its group");
         Ok(())
     })

@@ -14,6 +14,7 @@ use roundelay::{Name, StorageError, core::view::MEMBERS_MAX, host::net::Port, re
 use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
 use roundelay_program::{
     Usage,
+    args::Format,
     files::{Peer, Peers},
     node::Context,
     output::{Output, shell_word},
@@ -54,7 +55,14 @@ enum Source {
 }
 
 impl Source {
-    async fn of(args: &Agent, name: Name, file: Option<&String>) -> Result<Self, Usage> {
+    async fn of(args: &Agent, name: Name) -> Result<Self, Usage> {
+        let file = args.join.iter().find(|target| is_file(target));
+        if (args.expect.is_some() || file.is_some()) && args.fence_above.is_some() {
+            let text = "--fence-above does not work for a group that several agents create together; start one agent \
+                        with --fence-above and without --join, then let the others join it";
+            return Err(Usage(text.into()));
+        }
+
         if let Some(file) = file {
             return Self::of_file(args, name, file).await;
         }
@@ -132,19 +140,12 @@ impl Listing {
         context: &Context,
         entrance: &mut Entrance,
     ) -> anyhow::Result<Option<Self>> {
-        let file = args.join.iter().find(|target| is_file(target));
-        if (args.expect.is_some() || file.is_some()) && args.fence_above.is_some() {
-            let text = "--fence-above does not work for a group that several agents create together; start one agent \
-                        with --fence-above and without --join, then let the others join it";
-            return Err(Usage(text.into()).into());
-        }
-
         for host in args.join.iter().filter(|it| !is_file(it) && Path::new(it).is_file()) {
             let text = format!("warning: --join {host} names a host; for the file, write ./{host}");
             context.output.stderr_line(text).await;
         }
 
-        let mut listing = match Source::of(args, name, file).await? {
+        let mut listing = match Source::of(args, name).await? {
             Source::File(name, peers) => {
                 Self::from_file(args, name, peers, &context.output).await?
             }
@@ -167,6 +168,22 @@ impl Listing {
 
         listing.advertise = args.advertise.clone().or(listing.advertise);
         Ok(Some(listing))
+    }
+
+    /// Like [`Self::read`], but prints nothing, and assumes that a search succeeds.
+    pub(super) async fn preview(args: &Agent, name: Name) -> Result<Self, Usage> {
+        let listing = match Source::of(args, name).await? {
+            Source::File(name, peers) => {
+                Self::from_file(args, name, peers, &Output::to(Format::Human, drop)).await?
+            }
+            Source::Addresses(own) => Self::from_addresses(args, own)?,
+            Source::Search(own, dns) => Self {
+                advertise: Some(own.address.clone()),
+                ..Self::new(own, Machines::Contacts(dns.names))
+            },
+        };
+
+        Ok(Self { advertise: args.advertise.clone().or(listing.advertise), ..listing })
     }
 
     /// A file lists the machines: the members of a small group, or a fleet.

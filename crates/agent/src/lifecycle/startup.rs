@@ -16,10 +16,11 @@ use crate::{
 };
 use roundelay::{Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger};
 use roundelay_agent_core::readiness::DISCOVERY_TIME;
+use roundelay_client::address::Address;
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},
-    node::{Context, launch, listen_address, with_data_dir, with_record},
+    node::{Context, check_launch, launch, listen_address, with_data_dir, with_record},
 };
 use std::path::PathBuf;
 use tokio::sync::mpsc;
@@ -79,37 +80,59 @@ impl Startup {
         guests: mpsc::Sender<Guest>,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         let listener = self.listing.listener.take();
-
-        let routes = self.routes.as_ref().unwrap_or(&self.peers);
-        let written = listen_address(routes.named(self.name().as_str())?, args.listen.as_deref())?;
-        let listen = reachable(args, &written, &self.listing.joins).await;
-        if listen != written {
-            self.listing.advertise.get_or_insert(written);
-        }
+        let listen = self.choose_listen_address(args).await?.to_string();
 
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.port(listener);
             }
-            if !args.observer {
-                builder = builder.group(self.group(args)).durable(args.durable);
-            }
-            if let Some(address) = &self.listing.advertise {
-                builder = builder.advertise(address.to_string());
-            }
-            for peer in self.listing.book.iter().filter(|peer| !self.peers.list.contains(peer)) {
-                builder = builder.peer(peer.name.as_str(), peer.address.to_string());
-            }
-
-            // Other agents can fetch a message for as long as the clients of this one can read it.
-            let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
-            let builder = builder.limits(limits).check_join(self.listing.joins.clone());
-            let builder = builder.gossip(Gossip::join(self.contacts())).guests(guests);
-            with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
+            self.configure(args, builder).guests(guests)
         };
+        launch(self.routes(), self.name().as_str(), Some(&listen), &args.security, configure).await
+    }
 
-        launch(routes, self.name().as_str(), Some(&listen.to_string()), &args.security, configure)
-            .await
+    /// Fails if the node of an agent with this listing would refuse its configuration.
+    pub(super) async fn check(args: &Agent, listing: Listing) -> anyhow::Result<()> {
+        let mut startup = Self::new(args, listing, false);
+        let listen = startup.choose_listen_address(args).await?;
+
+        let name = startup.name().as_str();
+        let configure = |builder| startup.configure(args, builder);
+        check_launch(startup.routes(), name, &listen, &args.security, configure).await
+    }
+
+    fn routes(&self) -> &Peers {
+        self.routes.as_ref().unwrap_or(&self.peers)
+    }
+
+    /// Returns the address to listen on. If that is not the written one, the node advertises the written one.
+    async fn choose_listen_address(&mut self, args: &Agent) -> Result<Address, Usage> {
+        let own = self.routes().named(self.name().as_str())?;
+        let written = listen_address(own, args.listen.as_deref())?;
+
+        let listen = reachable(args, &written, &self.listing.joins).await;
+        if listen != written {
+            self.listing.advertise.get_or_insert(written);
+        }
+        Ok(listen)
+    }
+
+    fn configure(&self, args: &Agent, mut builder: Builder) -> Builder {
+        if !args.observer {
+            builder = builder.group(self.group(args)).durable(args.durable);
+        }
+        if let Some(address) = &self.listing.advertise {
+            builder = builder.advertise(address.to_string());
+        }
+        for peer in self.listing.book.iter().filter(|peer| !self.peers.list.contains(peer)) {
+            builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+        }
+
+        // Other agents can fetch a message for as long as the clients of this one can read it.
+        let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
+        let builder = builder.limits(limits).check_join(self.listing.joins.clone());
+        let builder = builder.gossip(Gossip::join(self.contacts()));
+        with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
     }
 
     pub(super) fn options(&self, args: &Agent) -> Options {

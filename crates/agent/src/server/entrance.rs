@@ -37,13 +37,19 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// Starts the server, and opens the socket if there is one.
-    pub(crate) fn open(args: &Agent) -> Result<Self, Usage> {
+    /// Fails if the flags for local clients do not fit the others.
+    pub(crate) fn check(args: &Agent) -> Result<(), Usage> {
         if args.socket_only && args.security.keys.credentials().is_none() {
             let text = "--socket-only needs a key, or any local process could join the group through the port; add \
                         --group-key FILE with a key from `roundelay key generate`, and do not use --insecure";
             return Err(Usage(text.into()));
         }
+        Ok(())
+    }
+
+    /// Starts the server, and opens the socket if there is one.
+    pub(crate) fn open(args: &Agent) -> Result<Self, Usage> {
+        Self::check(args)?;
 
         let listening = args.socket.as_ref().map(|path| socket::listen(path, args.socket_mode));
         let (listener, file) = listening.transpose()?.unzip();

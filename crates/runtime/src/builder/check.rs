@@ -5,6 +5,7 @@ use super::{
     group::{Entry, Group},
 };
 use crate::{
+    driver::sockets::listen_address,
     error::{FENCES_ABOVE_MAX, StartError},
     limits::{Limits, RUMOR_BYTES_MAX},
     plan::{GroupPlan, Neighbors, Options, Plan},
@@ -25,6 +26,12 @@ const LEASE_MIN: Duration = Duration::from_secs(1);
 type AddressBook = BTreeMap<NodeId, (Name, String)>;
 
 impl Builder {
+    /// Runs those checks of a start that open neither a port nor the data directory.
+    #[doc(hidden)]
+    pub async fn check_start(self) -> Result<(), StartError> {
+        listen_address(&self.check()?).await.map(drop)
+    }
+
     pub(crate) fn check(self) -> Result<Plan, StartError> {
         let name = parse_name(&self.name)?;
         let book = address_book(self.peers, &name)?;

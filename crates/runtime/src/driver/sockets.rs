@@ -59,8 +59,7 @@ impl Connections {
 
 /// Opens the listener, and returns it with its address.
 pub(super) async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), StartError> {
-    let address = resolve(plan).await?;
-    check_address(plan, address)?;
+    let address = listen_address(plan).await?;
 
     let failed = |source| StartError::Listen { address, source };
     let listener = match plan.options.listener.as_deref() {
@@ -115,7 +114,13 @@ pub(super) fn connect(
     (links, link_events, Sockets { keep_listening, listener, connections })
 }
 
-/// Returns the address to listen on.
+/// Returns the address to listen on, if the node may use it.
+pub(crate) async fn listen_address(plan: &Plan) -> Result<SocketAddr, StartError> {
+    let address = resolve(plan).await?;
+    check_address(plan, address)?;
+    Ok(address)
+}
+
 async fn resolve(plan: &Plan) -> Result<SocketAddr, StartError> {
     let options = &plan.options;
     if let Some(listener) = &options.listener {

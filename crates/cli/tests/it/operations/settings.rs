@@ -168,3 +168,28 @@ fn address_is_accepted_as_the_agent_prints_it() {
     second.stop();
     group.stop();
 }
+
+#[test]
+fn settings_that_the_agent_refuses_cause_a_warning() {
+    let dir = Dir::new();
+    let show = |text: &str| {
+        dir.write("f.toml", format!("name = \"web1\"\n{text}\n"));
+        dir.run("config show --config f.toml")
+    };
+
+    for (text, reason) in [
+        ("durable = true", "--data-dir"),
+        ("listen = \"0.0.0.0\"", "web1 would listen on 0.0.0.0:7464"),
+        ("socket = \"s\"\nsocket-only = true", "--socket-only needs a key"),
+        ("group-key = \"missing.key\"", "cannot use the credentials of web1"),
+        ("join = \"missing.txt\"", "missing.txt"),
+        ("join = \"dns:localhost\"", "also needs --expect"),
+    ] {
+        show(text).reports(0, "warning: ").reports(0, reason);
+        dir.run("agent --config f.toml").reports(2, reason);
+    }
+
+    let fleet = "listen = \"0.0.0.0\"\ninsecure = true\njoin = \"dns:localhost\"\nexpect = 3";
+    assert_eq!(show(&format!("{fleet}\ndata-dir = \"data\"")).reports(0, "").stderr, "");
+    assert!(!dir.join("data").exists());
+}
