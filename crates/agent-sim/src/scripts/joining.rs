@@ -2,7 +2,7 @@
 
 use super::{before_start, on_fleet};
 use crate::{
-    fleet::{List, Setup, Storage},
+    fleet::{DNS_NAME, List, Setup, Storage},
     secs,
 };
 
@@ -116,5 +116,16 @@ fn search_for_the_last_member_disturbs_no_link() {
         assert!(!fleet.has_printed(1, "n2 is down") && !fleet.has_printed(2, "n1 is down"));
 
         fleet.start_all(&[0, 1, 2]);
+    });
+}
+
+#[test]
+fn agent_on_ipv4_says_that_dns_lists_only_ipv6() {
+    before_start(Setup { list: List::Dns, ..Setup::of(3) }, |fleet| {
+        fleet.set_dns(DNS_NAME, &["fd00::1", "fd00::2", "fd00::3"]);
+        fleet.start(0);
+
+        assert!(fleet.run_until(secs(10), |fleet| fleet.has_printed(0, "--listen '[::]:7464'")));
+        assert!(!fleet.has_printed(0, "waiting for DNS"));
     });
 }

@@ -171,6 +171,7 @@ impl DnsBootstrap {
             let is_fleet = self.is_automatic && is_large;
             let is_unreachable = own.address.ip().is_some_and(is_loopback)
                 && addresses.iter().any(|address| !is_loopback(address.ip()));
+            let wrong_family = survey.wrong_family(&addresses);
 
             let looked = if is_fleet {
                 survey.look(addresses).await
@@ -184,10 +185,10 @@ impl DnsBootstrap {
                 Err(text) if !unresolved.is_empty() => {
                     format!("{text}; DNS cannot resolve {}", first_names(&unresolved))
                 }
-                Err(text) if is_unreachable => {
+                Err(text) if is_unreachable && wrong_family.is_none() => {
                     format!("{text}; this agent listens only on loopback, so add --listen 0.0.0.0")
                 }
-                Err(text) => text,
+                Err(text) => wrong_family.unwrap_or(text),
             };
 
             if reason.send_replace(text.clone()) != text {
@@ -224,7 +225,7 @@ impl DnsBootstrap {
             answers.into_iter().partition(|answer| answer.peer.name == own.name);
         let own_address = own_answers.pop().map(|answer| answer.peer.address);
         if self.needs_own_address && own_address.is_none() {
-            return Err(self.not_listed());
+            return Err(self.not_found(silent));
         }
 
         let group_exists = self.knows_group || others.iter().any(|answer| answer.is_in_group);
@@ -265,6 +266,20 @@ impl DnsBootstrap {
                 "{count} agents are running, but {expected} are expected; correct --expect or the list, or stop the extra agents"
             ))
         }
+    }
+
+    /// Explains why the agent has not answered itself. It cannot tell whether a silent address is its own.
+    fn not_found(&self, silent: &[SocketAddr]) -> String {
+        let text = self.not_listed();
+        if silent.is_empty() {
+            return text;
+        }
+
+        let silent: Vec<String> = silent.iter().map(ToString::to_string).collect();
+        format!(
+            "{text}; no answer from {}. If this machine has such an address behind NAT, add --advertise with it",
+            first_names(&silent)
+        )
     }
 
     fn not_listed(&self) -> String {
@@ -343,5 +358,11 @@ mod tests {
             let outcome = outcome(answers, silent, knows_group);
             assert!(outcome.starts_with(expected), "{answers}: {outcome}");
         }
+    }
+
+    #[test]
+    fn silent_address_may_be_the_own_one() {
+        assert!(outcome("ac", 1, false).ends_with("behind NAT, add --advertise with it"));
+        assert!(!outcome("ac", 0, false).contains("NAT"));
     }
 }

@@ -83,6 +83,20 @@ impl<'a> Survey<'a> {
         machines
     }
 
+    /// Returns the cause and the remedy if the agents have only IPv6 addresses, and this one listens on IPv4.
+    pub(super) fn wrong_family(&self, addresses: &[SocketAddr]) -> Option<String> {
+        let has_only_ipv6 = !addresses.is_empty() && addresses.iter().all(SocketAddr::is_ipv6);
+        let is_wrong = has_only_ipv6 && self.listen.is_ipv4() && self.advertised.is_empty();
+
+        is_wrong.then(|| {
+            format!(
+                "{} lists only IPv6 addresses, but this agent listens only on IPv4; start it with --listen '[::]:{}'",
+                self.dns.list,
+                self.listen.port()
+            )
+        })
+    }
+
     /// Returns the position of this agent, if the list has the expected length.
     fn check_complete(&self, count: usize, own: Option<usize>) -> Result<usize, String> {
         let DnsBootstrap { expected, list, .. } = self.dns;
