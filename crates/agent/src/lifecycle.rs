@@ -162,6 +162,7 @@ async fn serve(
         is_listed: startup.is_listed(),
         fence_above: args.fence_above.unwrap_or(0),
         watched_list: startup.is_new.then_some(list),
+        awaited: Vec::new(),
         exit: None,
         reload,
     };

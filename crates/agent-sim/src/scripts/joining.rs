@@ -129,3 +129,17 @@ fn agent_on_ipv4_says_that_dns_lists_only_ipv6() {
         assert!(!fleet.has_printed(0, "waiting for DNS"));
     });
 }
+
+#[test]
+fn former_members_name_the_last_member() {
+    on_fleet(Setup { list: List::Addresses, has_key: false, ..Setup::of(3) }, |fleet| {
+        (0..3).for_each(|at| fleet.stop(&[at]));
+        (0..2).for_each(|at| fleet.start(at));
+
+        for at in 0..2 {
+            assert!(fleet.run_until(secs(30), |fleet| fleet.has_printed(at, "waiting for n2")));
+            assert!(!fleet.has_printed(at, "already running"));
+        }
+        fleet.start_all(&[2, 0, 1]);
+    });
+}

@@ -19,6 +19,8 @@ use tokio::task::unconstrained;
 
 /// How long all members may run without a group before the agent reports a problem.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often an agent that waits to join looks for members that it cannot reach.
+const JOIN_CHECK: Duration = Duration::from_secs(5);
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
 
@@ -35,6 +37,8 @@ pub(super) struct Daemon<'a> {
     pub(super) fence_above: u64,
     /// The list of machines, if a change of it restarts the agent until that has a group.
     pub(super) watched_list: Option<JoinList>,
+    /// The members that the agent has last said it waits for, while it is outside the group.
+    pub(super) awaited: Vec<NodeId>,
     pub(super) exit: Option<Exit>,
     pub(super) reload: Reload,
 }
@@ -109,6 +113,7 @@ impl Program for Daemon<'_> {
                             names in the same order on every machine";
                 self.context.output.error(text).await;
             }
+            Event::Out { left: false, .. } if !self.node.observes() => self.on_outside(event).await,
             Event::MissedBy { name, address } => self.on_previous_group(&name, &address).await,
             event => self.monitor.show_event(event).await,
         }
@@ -116,6 +121,10 @@ impl Program for Daemon<'_> {
 
     /// Reports absent members, or the probable problem if all are running.
     async fn on_absence(&mut self) {
+        if self.monitor.is_outside {
+            return self.show_awaited().await;
+        }
+
         // An observer reports by itself if it finds no member.
         let status = self.node.brief_status().await;
         let Some(bootstrap) = status.founding.filter(|_| !self.node.observes()) else { return };
@@ -194,6 +203,41 @@ impl Daemon<'_> {
         for after in self.state.note_ready(first, &mut self.deliveries) {
             self.context.output.report(Report::Loss { after }).await;
         }
+    }
+
+    /// Shows that the group has a view without this agent. That group may have stopped since.
+    async fn on_outside(&mut self, event: Event) {
+        if self.monitor.view.is_none() && !self.unreached_members().await.is_empty() {
+            self.monitor.show_outside("the group went on without this agent; joining…").await;
+        } else {
+            self.monitor.show_event(event).await;
+        }
+
+        self.awaited.clear();
+        self.monitor.absence_timer = Timer::after(JOIN_CHECK);
+    }
+
+    /// Names the members that this agent waits for, whenever they change.
+    async fn show_awaited(&mut self) {
+        let awaited = self.unreached_members().await;
+        if !awaited.is_empty() && awaited != self.awaited {
+            self.monitor.show_waiting(&awaited).await;
+        }
+
+        self.awaited = awaited;
+        self.monitor.absence_timer = Timer::after(JOIN_CHECK);
+    }
+
+    /// Returns the other members of the last known view that have no link to this agent.
+    async fn unreached_members(&self) -> Vec<NodeId> {
+        let Some(last) = self.node.last_view().await else { return Vec::new() };
+        let peers = self.node.brief_status().await.peers;
+
+        let others = last.members.iter().filter(|(name, _)| name != self.node.name());
+        others
+            .map(|(name, _)| name.id())
+            .filter(|id| !peers.contains(&(*id, PeerState::Up)))
+            .collect()
     }
 
     /// The previous group has found this agent, which had forgotten it and created a new one. The
