@@ -7,6 +7,7 @@ use crate::{
     millis, secs,
     trial::Trial,
 };
+use roundelay_client::api::v1::ForceRequest;
 
 fn needs_force(setup: Setup, faults: impl FnOnce(&mut Trial)) {
     let excuses = under_load(setup, faults);
@@ -95,5 +96,22 @@ fn restarted_member_does_not_follow_old_copies() {
 
         fleet.start(0);
         assert!(fleet.run_until(secs(60), |fleet| fleet.has_printed(0, "the group has split")));
+    });
+}
+
+#[test]
+fn force_works_right_after_another_member_has_started() {
+    on_fleet(Setup::of(5), |fleet| {
+        fleet.wait(secs(5));
+        (0..5).for_each(|at| fleet.kill(at));
+        fleet.start(0);
+        fleet.wait(secs(10));
+        fleet.start(1);
+        assert!(fleet.run_until(secs(10), |fleet| fleet.has_printed(0, "n1 is up")));
+        fleet.wait(secs(1));
+
+        let dead = ["n2", "n3", "n4"].map(String::from).into();
+        fleet.force(0, ForceRequest { dead, ..<_>::default() }).unwrap();
+        fleet.lock(1, "recovered");
     });
 }

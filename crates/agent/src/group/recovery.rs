@@ -292,7 +292,7 @@ pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
 pub(crate) async fn force(
     node: &Node,
     request: v1::ForceRequest,
-    mut addresses: BTreeMap<String, String>,
+    addresses: BTreeMap<String, String>,
 ) -> Result<v1::ForceResponse, Status> {
     if request.fence_above > Group::FENCES_ABOVE_MAX {
         return Err(invalid(format!(
@@ -301,23 +301,26 @@ pub(crate) async fn force(
         )));
     }
 
-    addresses.retain(|name, _| !request.anyway && name != node.name().as_str());
+    let mut checked = addresses.clone();
+    checked.retain(|name, _| !request.anyway && name != node.name().as_str());
     if request.relayed {
-        check_dead(node, &addresses).await?;
-        return force_here(node, request).await;
+        check_dead(node, &checked).await?;
+        return force_here(node, request, &addresses).await;
     }
 
     let inquiry = Inquiry::run(node, usize::MAX).await;
     inquiry.check(node.name(), &request).map_err(refusal)?;
 
     let blank = inquiry.blank_members();
-    addresses.retain(|name, _| !blank.contains(name));
-    check_dead(node, &addresses).await?;
+    checked.retain(|name, _| !blank.contains(name));
+    check_dead(node, &checked).await?;
     if !request.anyway {
         inquiry.check_witness(node).await.map_err(refusal)?;
     }
 
-    let Some(mut calls) = inquiry.best.calls else { return force_here(node, request).await };
+    let Some(mut calls) = inquiry.best.calls else {
+        return force_here(node, request, &addresses).await;
+    };
     Ok(calls.force(v1::ForceRequest { relayed: true, ..request }).await?.into_inner())
 }
 
@@ -347,26 +350,48 @@ async fn check_dead(node: &Node, addresses: &BTreeMap<String, String>) -> Result
     Ok(())
 }
 
-async fn force_here(node: &Node, request: v1::ForceRequest) -> Result<v1::ForceResponse, Status> {
+async fn force_here(
+    node: &Node,
+    request: v1::ForceRequest,
+    addresses: &BTreeMap<String, String>,
+) -> Result<v1::ForceResponse, Status> {
     let dead: Result<Vec<_>, _> = request.dead.iter().map(|name| Name::new(name)).collect();
     let dead = dead.map_err(invalid)?;
 
     let had_left = node.last_view().await.is_some_and(|last| last.has_left);
     let deadline = Instant::now() + DECISION_TIME;
     let view = loop {
-        match node.recover(dead.clone(), request.fence_above).await {
+        let error = match node.recover(dead.clone(), request.fence_above).await {
+            Ok(view) => break view,
+            Err(error) => error,
+        };
+
+        let may_pass = match &error {
             // Former members that have just restarted are a majority of their old view, until they have decided its end again.
-            Err(ForceError::Refused(change::ForceError::Majority))
-                if had_left && Instant::now() < deadline =>
-            {
-                sleep(RETRY_DELAY).await;
+            ForceError::Refused(change::ForceError::Majority) => had_left,
+            // A member that has just started counts all others as reachable for a while. Asking again is safe, because
+            // the core repeats all of its checks.
+            ForceError::Refused(change::ForceError::Alive { name, by }) if name != by => {
+                is_gone(node, name, addresses).await
             }
-            recovered => break recovered.map_err(|error| refusal(error.to_string()))?,
+            _ => false,
+        };
+        if !may_pass || Instant::now() >= deadline {
+            return Err(refusal(error.to_string()));
         }
+        sleep(RETRY_DELAY).await;
     };
 
     let former_member = if had_left { node.name().to_string() } else { String::new() };
     Ok(v1::ForceResponse { view: view.number, former_member })
+}
+
+/// Whether a probe finds no sign of this member.
+async fn is_gone(node: &Node, name: &Name, addresses: &BTreeMap<String, String>) -> bool {
+    let Some(address) = addresses.get(name.as_str()) else { return false };
+
+    let probed = probe(name.as_str(), address).await;
+    Life::of(&probed, node.name().as_str(), last_view(node).await.view) == Life::Gone
 }
 
 #[cfg(test)]
