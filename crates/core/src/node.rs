@@ -1,7 +1,8 @@
 //! A node with a fixed set of protocols, whose enums a program can match exhaustively.
 //!
-//! A [`Node`] is a [`Stack`] with the protocols of version 0.1.1. It gets all repairs of these
-//! protocols, but no new ones. Use a `Stack` to get those, too.
+//! A [`Node`] is a [`Stack`] with the protocols of version 0.1.1. It gets no new protocols, and only
+//! those repairs that fit its rules. For example, it lacks the repair for a member that restarts
+//! many times in a row (V6). Use a `Stack` to get all repairs and protocols.
 
 mod convert;
 #[cfg(test)]

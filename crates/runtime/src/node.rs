@@ -158,7 +158,7 @@ impl Node {
         outcome.map_err(ForceError::Refused)
     }
 
-    /// Removes a dead or stopped member from the member list of every node, and from the [absent](crate::roles::Absent)
+    /// Removes a dead or stopped member from the member list of every node, and from the absent
     /// members of the group. If the member returns, the group admits it again.
     ///
     /// # Errors

@@ -25,6 +25,7 @@ const ABSENT_MARK: &[u8] = b"away";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
+#[doc(hidden)]
 pub struct Absent {
     /// The nodes, each with the instance that its last view has listed. The one that has left last comes first.
     pub members: Vec<Voter>,

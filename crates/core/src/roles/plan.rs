@@ -37,6 +37,7 @@ pub struct Plan {
     pub size_age: u64,
     /// The former members whose places are empty. Proposers of version 0.1.4 and earlier forget them.
     #[cfg_attr(feature = "serde", serde(default))]
+    #[doc(hidden)]
     pub absent: Absent,
 }
 

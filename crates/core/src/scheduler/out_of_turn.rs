@@ -20,6 +20,7 @@ impl Job {
     /// Returns the slot that a run out of turn will stand for if it succeeds, or None if no run was due at its start.
     ///
     /// `times_around` returns the latest time of a schedule up to a moment, and the next one.
+    #[doc(hidden)]
     pub fn slot_due_at(
         &self,
         attempt: &Attempt,

@@ -23,12 +23,14 @@ pub struct LastView {
     /// The members, in the order of the view.
     pub members: Vec<(Name, InstanceId)>,
     /// The witness of the view, if it has one.
+    #[doc(hidden)]
     pub witness: Option<Name>,
     /// The node's last view as a member, or 0.
     pub stored: u64,
     /// Whether the node knows of a later view without it, or has agreed to one. Its data may then lack any later change.
     pub has_left: bool,
     /// The position of the last message in its durable log, if it has such a log.
+    #[doc(hidden)]
     pub durable_position: Option<u64>,
 }
 
