@@ -53,8 +53,8 @@ impl HandOver<'_> {
         !self.wait_while(is_passing_messages, deadline).await.owes_rumors
     }
 
-    /// Keeps the hand-over until the agent exits.
-    pub(crate) fn keep(self) {
+    /// Lets the hand-over go on until the agent exits. Dropping it would end it.
+    pub(crate) fn continue_until_exit(self) {
         std::mem::forget(self);
     }
 

@@ -88,7 +88,7 @@ impl<'a> Stop<'a> {
     /// Waits until the group can do without the place and the data of this agent (R10, K8).
     async fn hand_over(&mut self) {
         debug!("stop: handing over");
-        let deadline = self.limit().end_of(StopStep::HandOver);
+        let deadline = self.ensure_limit().end_of(StopStep::HandOver);
         if !self.is_for_good() {
             self.node.keep_storage();
         }
@@ -106,7 +106,7 @@ impl<'a> Stop<'a> {
             ))
             .await;
         }
-        data.keep();
+        data.continue_until_exit();
     }
 
     /// Tells the service manager that the agent no longer serves its clients.
@@ -128,12 +128,12 @@ impl<'a> Stop<'a> {
         let spares_holds = keeps_group && !self.is_for_good();
 
         let began = Instant::now();
-        let time_left = self.limit().time_left();
+        let time_left = self.ensure_limit().time_left();
         self.allow(self.state.calls.sessions.stop_time() + time_left);
         self.has_spared_holders = spares_holds && !self.state.calls.grants.names(false).is_empty();
 
         let are_released = self.state.calls.sessions.end_all(spares_holds).await;
-        self.limit().extend(began.elapsed());
+        self.ensure_limit().extend(began.elapsed());
 
         // A node that has given way has no locks left that a late client could rely on.
         self.has_late_client = !are_released && self.winning_branch().is_none();
@@ -145,7 +145,7 @@ impl<'a> Stop<'a> {
         let deadline = if self.has_spared_holders {
             Instant::now() + UNRENEWED_WAIT
         } else {
-            self.limit().end_of(StopStep::LastMessages)
+            self.ensure_limit().end_of(StopStep::LastMessages)
         };
         self.state.close_messages();
         self.report_stranded_messages().await;
@@ -158,7 +158,7 @@ impl<'a> Stop<'a> {
             )
             .await;
         }
-        data.keep();
+        data.continue_until_exit();
 
         let calls = &self.state.calls;
         calls.messages.note_flushed(calls.drain.has_loss()).await;
@@ -167,7 +167,7 @@ impl<'a> Stop<'a> {
     /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.
     async fn leave_group(&mut self, args: &Agent) -> anyhow::Result<()> {
         debug!("stop: leaving the group");
-        let limit = *self.limit();
+        let limit = *self.ensure_limit();
         let node = &self.node;
         let had_others = node.members().await.len() + node.former_members().await.len() > 1;
         let leaves_others = had_others && node.view().is_some() && self.exit.is_none();
@@ -229,8 +229,9 @@ impl<'a> Stop<'a> {
 }
 
 impl Stop<'_> {
-    /// Returns the limit, which counts from the first call or from `roundelay leave`.
-    fn limit(&mut self) -> &mut StopLimit {
+    /// Starts the time limit, unless it runs already, and returns it. It counts from the first call or from
+    /// `roundelay leave`. The process ends when it expires.
+    fn ensure_limit(&mut self) -> &mut StopLimit {
         self.state.calls.drain.note_stop();
         let limit = self.state.calls.drain.leave_limit().unwrap_or_else(StopLimit::start);
         if self.limit.is_none() {

@@ -286,7 +286,7 @@ impl Drain {
             self.leave_limit.get_or_init(|| Some(limit));
             self.shutdown.request();
         }
-        hand_over.keep();
+        hand_over.continue_until_exit();
         Ok(())
     }
 
