@@ -59,7 +59,7 @@ pub(crate) enum Failure {
 
 /// What has become of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Life {
+pub(crate) enum Fate {
     /// Nothing accepts connections at its address, or another agent has that address.
     Gone,
     /// It runs without the data of any view.
@@ -71,7 +71,7 @@ pub(crate) enum Life {
     Running,
 }
 
-impl Life {
+impl Fate {
     /// Judges a probe by the agent `from`, which knows of views up to `last_view`.
     pub(crate) fn of(probe: &Result<Probe, Failure>, from: &str, last_view: u64) -> Self {
         let is_behind = |probe: &Probe| probe.stored.is_none_or(|stored| stored < last_view);
@@ -201,26 +201,26 @@ mod tests {
 
     #[test]
     fn observer_of_a_later_view_is_running() {
-        for (stored, view, has_quorum, life) in [
-            (0, 7, true, Life::Running),
-            (5, 7, true, Life::Running),
-            (6, 0, false, Life::Running),
-            (0, 5, true, Life::Blank),
-            (4, 0, false, Life::Outdated),
+        for (stored, view, has_quorum, fate) in [
+            (0, 7, true, Fate::Running),
+            (5, 7, true, Fate::Running),
+            (6, 0, false, Fate::Running),
+            (0, 5, true, Fate::Blank),
+            (4, 0, false, Fate::Outdated),
         ] {
             let probe =
                 Probe { stored: Some(stored), view, has_quorum, observes: true, ..<_>::default() };
-            assert_eq!(Life::of(&Ok(probe), "web1", 5), life, "{stored} {view}");
+            assert_eq!(Fate::of(&Ok(probe), "web1", 5), fate, "{stored} {view}");
         }
     }
 
     #[test]
     fn failing_resolver_is_no_sign_of_death() {
         let failure = |text| ConnectError::of_lookup(io::Error::other(text)).into();
-        let life = |text| Life::of(&Err(failure(text)), "web1", 1);
+        let fate = |text| Fate::of(&Err(failure(text)), "web1", 1);
 
-        assert_eq!(life("Temporary failure in name resolution"), Life::Unidentified);
-        assert_eq!(life("Name or service not known"), Life::Gone);
+        assert_eq!(fate("Temporary failure in name resolution"), Fate::Unidentified);
+        assert_eq!(fate("Name or service not known"), Fate::Gone);
     }
 
     #[test]

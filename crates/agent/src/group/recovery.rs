@@ -1,7 +1,7 @@
 //! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
 
 use super::{
-    probe::{Failure, Life, Probe, probe},
+    probe::{Failure, Fate, Probe, probe},
     route::RETRY_DELAY,
     stray::refusal,
 };
@@ -330,17 +330,17 @@ async fn check_dead(node: &Node, addresses: &BTreeMap<String, String>) -> Result
     let probes = join_all(addresses.iter().map(|(name, address)| probe(name, address))).await;
 
     for ((name, address), probe) in addresses.iter().zip(probes) {
-        let text = match Life::of(&probe, node.name().as_str(), last.view) {
-            Life::Gone | Life::Blank | Life::Outdated => continue,
-            Life::Running => format!(
+        let text = match Fate::of(&probe, node.name().as_str(), last.view) {
+            Fate::Gone | Fate::Blank | Fate::Outdated => continue,
+            Fate::Running => format!(
                 "{name} is running: something answers at {address} under its name. Repair the link to it, or stop it \
                  first; `roundelay doctor` shows the cause"
             ),
-            Life::Unidentified if matches!(probe, Err(Failure::Unresolved(_))) => format!(
+            Fate::Unidentified if matches!(probe, Err(Failure::Unresolved(_))) => format!(
                 "{name} may be alive: DNS fails for {address}. Repair DNS, or add --anyway only if {name} is switched \
                  off for good"
             ),
-            Life::Unidentified => format!(
+            Fate::Unidentified => format!(
                 "{name} may be alive: something accepts connections at {address}; `roundelay doctor` says what to do. \
                  Add --anyway only if another machine has that address now"
             ),
@@ -391,7 +391,7 @@ async fn is_gone(node: &Node, name: &Name, addresses: &BTreeMap<String, String>)
     let Some(address) = addresses.get(name.as_str()) else { return false };
 
     let probed = probe(name.as_str(), address).await;
-    Life::of(&probed, node.name().as_str(), last_view(node).await.view) == Life::Gone
+    Fate::of(&probed, node.name().as_str(), last_view(node).await.view) == Fate::Gone
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use super::{
     description::Description,
     inspector::Inspector,
-    probe::{Failure, Life, Probe},
+    probe::{Failure, Fate, Probe},
     summary::is_observer,
 };
 use roundelay::core::view::EPOCH_VIEWS;
@@ -87,8 +87,8 @@ impl Evidence<'_> {
     }
 
     /// The members that the agent misses, and that are in one of these states.
-    pub(super) fn unheard_as(&self, lives: &[Life]) -> Vec<&str> {
-        self.unheard().filter(|name| lives.contains(&self.life(name))).collect()
+    pub(super) fn unheard_as(&self, fates: &[Fate]) -> Vec<&str> {
+        self.unheard().filter(|name| fates.contains(&self.fate(name))).collect()
     }
 
     /// The members, sorted by name. Without a majority, other agents may know of a later view than this one.
@@ -129,37 +129,37 @@ impl Evidence<'_> {
             let is_awaited = self.awaited().iter().any(|it| it == name);
             is_missing
                 || is_awaited
-                || self.life(name) == Life::Blank
+                || self.fate(name) == Fate::Blank
                 || (is_outside && !self.is_running(name))
         })
     }
 
     /// Judges a member as `force` does. Other agents may add a sign of life.
-    pub(super) fn life(&self, name: &str) -> Life {
+    pub(super) fn fate(&self, name: &str) -> Fate {
         if self.examined.blank_members.iter().any(|it| it == name) {
-            return Life::Blank;
+            return Fate::Blank;
         }
         if name == self.status.node {
             return match (self.is_observer(), self.status.quorum) {
-                (false, _) => Life::Running,
+                (false, _) => Fate::Running,
                 // Only an agent without a majority lists the blank members.
-                (true, true) => Life::Blank,
-                (true, false) => Life::Outdated,
+                (true, true) => Fate::Blank,
+                (true, false) => Fate::Outdated,
             };
         }
 
         let probed =
-            self.probes.get(name).map(|it| Life::of(it, &self.status.node, self.last_view));
-        match probed.unwrap_or(Life::Gone) {
-            Life::Gone | Life::Unidentified if self.answers().any(|it| it.reaches(name)) => {
-                Life::Running
+            self.probes.get(name).map(|it| Fate::of(it, &self.status.node, self.last_view));
+        match probed.unwrap_or(Fate::Gone) {
+            Fate::Gone | Fate::Unidentified if self.answers().any(|it| it.reaches(name)) => {
+                Fate::Running
             }
-            life => life,
+            fate => fate,
         }
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {
-        !matches!(self.life(name), Life::Gone | Life::Unidentified)
+        !matches!(self.fate(name), Fate::Gone | Fate::Unidentified)
     }
 
     pub(super) fn is_observer(&self) -> bool {

@@ -4,7 +4,7 @@ use super::{
     description::{Description, observed, quoted},
     evidence::Evidence,
     finding::Verdict,
-    probe::{Failure, Life},
+    probe::{Failure, Fate},
     summary::stray_problem,
 };
 use roundelay_client::api::{obstacle::unanswered, spare_members};
@@ -51,7 +51,7 @@ impl Evidence<'_> {
 
     /// Explains why a majority waits, if it misses members (V5).
     fn stalled(&self) -> Option<Description> {
-        let lost = self.unheard_as(&[Life::Gone, Life::Blank, Life::Outdated, Life::Unidentified]);
+        let lost = self.unheard_as(&[Fate::Gone, Fate::Blank, Fate::Outdated, Fate::Unidentified]);
         let remedy = self.remedy().filter(|_| !lost.is_empty())?;
 
         let wait =
@@ -66,10 +66,10 @@ impl Evidence<'_> {
         let names = first_names(awaited);
         let knows_members = !self.examined.last_members.is_empty();
 
-        let is_cut_off = |name: &String| match self.life(name) {
-            Life::Gone => false,
-            Life::Blank | Life::Outdated | Life::Unidentified => !knows_members,
-            Life::Running => true,
+        let is_cut_off = |name: &String| match self.fate(name) {
+            Fate::Gone => false,
+            Fate::Blank | Fate::Outdated | Fate::Unidentified => !knows_members,
+            Fate::Running => true,
         };
         if awaited.iter().any(is_cut_off) {
             observed(format!("waiting for {names}"))
@@ -139,12 +139,12 @@ impl Evidence<'_> {
     /// Says what to do about the members that the agent misses.
     fn remedy(&self) -> Option<String> {
         // Declaring a working member dead would divide the group.
-        if !self.unheard_as(&[Life::Running]).is_empty() {
+        if !self.unheard_as(&[Fate::Running]).is_empty() {
             return Some(
                 "Some members run, but are cut off; check the network between them".into(),
             );
         }
-        let unidentified = self.unheard_as(&[Life::Unidentified]);
+        let unidentified = self.unheard_as(&[Fate::Unidentified]);
         let is_unresolved =
             |name: &&&str| matches!(self.probes.get(**name), Some(Err(Failure::Unresolved(_))));
         if let Some(name) = unidentified.iter().find(is_unresolved) {
@@ -160,8 +160,8 @@ impl Evidence<'_> {
             ));
         }
 
-        let dead = self.unheard_as(&[Life::Gone]);
-        let blank = self.unheard_as(&[Life::Blank, Life::Outdated]);
+        let dead = self.unheard_as(&[Fate::Gone]);
+        let blank = self.unheard_as(&[Fate::Blank, Fate::Outdated]);
         if !blank.is_empty() {
             return Some(self.recovery_without_data(&dead, &blank));
         }
@@ -194,7 +194,7 @@ impl Evidence<'_> {
 
         match self.witness() {
             Some(witness) if self.may_vote(witness) => running += 1,
-            Some(witness) if self.life(witness) == Life::Gone => choices.push(witness),
+            Some(witness) if self.fate(witness) == Fate::Gone => choices.push(witness),
             _ => {}
         }
         choices.sort_unstable();
@@ -218,7 +218,7 @@ impl Evidence<'_> {
 
     /// Whether the witness may be running with its data.
     fn may_vote(&self, witness: &str) -> bool {
-        !matches!(self.life(witness), Life::Gone | Life::Blank)
+        !matches!(self.fate(witness), Fate::Gone | Fate::Blank)
     }
 
     /// Says how the group can continue if the `blank` members have returned without their data.
@@ -227,7 +227,7 @@ impl Evidence<'_> {
         let remedy = self.force(&gone).unwrap_or_else(|| NEW_GROUP.into());
 
         // The witness can stand in for one member.
-        let witness = self.witness().filter(|it| blank.len() == 1 && self.life(it) == Life::Gone);
+        let witness = self.witness().filter(|it| blank.len() == 1 && self.fate(it) == Fate::Gone);
         let names = [dead, witness.as_slice()].concat().join(", ");
         let (start, off) = if names.is_empty() {
             (String::new(), String::new())
