@@ -59,7 +59,7 @@ def test_arguments_are_checked_first(function: str) -> None:
 
 
 @pytest.mark.usefixtures("_silent")
-@pytest.mark.parametrize("function", CALLS)
+@pytest.mark.parametrize("function", ["send", "publish", "set", "remove"])
 def test_deadline_that_has_passed_sends_nothing(function: str) -> None:
     with pytest.raises(roundelay.NotSent):
         call(function, timeout=-0.5)

@@ -62,6 +62,12 @@ pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Resul
     }
 }
 
+/// Like [`long_call`], but leaves a frozen agent to the time limit of the caller, if there is one. The error of that
+/// limit says that a change may still take effect.
+pub async fn limited_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+    if agent.waits_until.is_some() { Ok(call.await) } else { long_call(agent, call).await }
+}
+
 async fn until_silent(agent: &Agent) {
     let mut calls = agent.calls.clone();
     let mut backoff = CHECK_BACKOFF;

@@ -2,7 +2,7 @@
 
 use crate::{
     api::{Failure, Reply, v1, versions},
-    calls::long_call,
+    calls::limited_call,
     connection::{Agent, Client, Misconfigured},
     explanation::{Explanation, Lost, Postponed},
     link::Link,
@@ -11,14 +11,21 @@ use tonic::{Code, Status};
 
 /// One call that changes a lock.
 #[derive(Debug)]
-pub struct Change {
+pub struct LockChange {
     /// The name of the call for a user whose agent is too old for it.
     feature: &'static str,
     is_uncertain: bool,
 }
 
-impl Change {
-    pub fn new(feature: &'static str) -> Self {
+/// The effect of a call that arrives twice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repetition {
+    Harmless,
+    Harmful,
+}
+
+impl LockChange {
+    pub fn named(feature: &'static str) -> Self {
         Self { feature, is_uncertain: false }
     }
 
@@ -35,13 +42,13 @@ impl Change {
         id: &str,
     ) -> anyhow::Result<v1::Hold> {
         let call = |mut calls: Client| async move { calls.renew(request(lock, id)).await };
-        self.run(link, true, call).await
+        self.run(link, Repetition::Harmless, call).await
     }
 
     pub async fn release(&mut self, link: &mut Link, lock: &str, id: &str) -> anyhow::Result<()> {
         let call = |mut calls: Client| async move { calls.release(request(lock, id)).await };
         // A repetition would report the lock as lost.
-        self.run(link, false, call).await.map(drop)
+        self.run(link, Repetition::Harmful, call).await.map(drop)
     }
 
     /// Tells the holders of a lock to stop, or only the one that the request names.
@@ -57,19 +64,21 @@ impl Change {
             }
         };
         // A repetition could stop the next holder.
-        self.run(link, false, call).await
+        self.run(link, Repetition::Harmful, call).await
     }
 
-    /// Repeats a call that was refused for now. Only a repeatable one is also repeated if it may have taken effect.
+    /// Repeats a call that was refused for now. If a repetition is harmless, it also repeats an uncertain one.
     async fn run<T, F: Future<Output = Reply<T>>>(
         &mut self,
         link: &mut Link,
-        is_repeatable: bool,
+        repetition: Repetition,
         call: impl Fn(Client) -> F,
     ) -> anyhow::Result<T> {
         loop {
             match self.attempt(link, &call).await {
-                Err(error) if is_repeatable || !self.is_uncertain => link.recover(error).await?,
+                Err(error) if repetition == Repetition::Harmless || !self.is_uncertain => {
+                    link.recover(error).await?
+                }
                 answer => return answer,
             }
         }
@@ -83,7 +92,7 @@ impl Change {
         require_holds(&link.status_for_locks().await?, self.feature)?;
 
         self.is_uncertain = true;
-        let answer = long_call(&link.agent, call(link.agent.calls.clone())).await?;
+        let answer = limited_call(&link.agent, call(link.agent.calls.clone())).await?;
         answer.map(tonic::Response::into_inner).map_err(|status| {
             self.is_uncertain = Failure::of(&status).is_uncertain();
             explain(&link.agent, &status)

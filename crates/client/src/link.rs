@@ -146,6 +146,7 @@ impl Link {
         if self.connector.is_shared() && versions::limits_cancellations(&status) {
             self.connector = self.connector.target.clone().into();
             self.agent = self.connector.reach(self.patience).await?;
+            return self.status().await;
         }
         Ok(status)
     }

@@ -99,19 +99,24 @@ impl Wait {
         let mut cause = None;
         let find_cause = async {
             sleep(limit.saturating_sub(CAUSE_TIME.min(limit / 4))).await;
-            cause = Box::pin(self.cause(true)).await;
+            let is_long = true;
+            cause = Box::pin(self.cause(is_long)).await;
             pending::<Infallible>().await
         };
-        tokio::select! {
+        let ended = tokio::select! {
             biased;
-            ended = timeout(limit, work) => if let Ok(ended) = ended { return ended },
+            ended = timeout(limit, work) => ended,
             never = find_cause => match never {},
-        }
+        };
 
+        ended.map_err(|_| self.timed_out(limit, cause))?
+    }
+
+    fn timed_out(&self, limit: Duration, cause: Option<String>) -> TimedOut {
         let mut parts = vec![format!("no answer within {limit:?}")];
         parts.extend((!self.awaited.is_read()).then(|| MAY_TAKE_EFFECT.into()));
         parts.extend(cause);
-        Err(TimedOut(parts.join("; ")).into())
+        TimedOut(parts.join("; "))
     }
 
     /// Tells the user why the call waits, and again whenever the cause changes.

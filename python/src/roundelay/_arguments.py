@@ -2,18 +2,13 @@
 
 from numbers import Integral, Real
 
-from ._errors import NegativeTimeout
-
 #: Stands for all longer times, which the timers of the system or the agent may not hold: ten years.
 SECONDS_MAX = 10 * 366 * 24 * 3600.0
 
 
 def check_seconds(name: str, seconds: object) -> None:
     if seconds is not None and not (isinstance(seconds, Real) and float(seconds) >= 0):
-        is_late = name == "timeout" and isinstance(seconds, Real) and float(seconds) < 0
-        raise (NegativeTimeout if is_late else ValueError)(
-            f"{name} is {seconds!r}; use seconds from 0, or None"
-        )
+        raise ValueError(f"{name} is {seconds!r}; use seconds from 0, or None")
 
 
 def check_count(name: str, count: object, bits: int = 32) -> None:

@@ -37,6 +37,8 @@ CHECK_INTERVAL = 5.0
 ADVICE_AFTER = 2.0
 #: Seconds in which the agent may say why it has not answered a call in time.
 CAUSE_TIMEOUT = 0.25
+#: The calls that need no members, unless they are under a lock.
+LOCAL_METHODS = frozenset({"Status", "Members", "Publish", "Retain", "Values"})
 
 
 class Frozen(NoAgent):
@@ -142,23 +144,24 @@ def ask(
             raise
         raise NotSent(*error.args) from None
     except _api.Unanswered as error:
-        is_exchange = bool(fields.get("under_lock"))
-        cause = None if method == "Status" else (yield from _cause(address, is_exchange))
-        if cause is None:
-            raise OutcomeUnknown(*error.args) from None
-
-        # A read under a lock has reached a working agent, and changes nothing.
-        kind = Unavailable if is_exchange and method == "Values" else OutcomeUnknown
-        raise kind(f"no answer in time: the agent at {address} {cause}") from None
+        raise (yield from _explain_delay(error, address, method, fields)) from None
     finally:
         call.cancel()
 
 
-def _cause(address: str, is_exchange: bool) -> Steps[str | None]:
-    """Returns what a working agent waits for, if it says so at once."""
-    with suppress(Error):
-        return cause_of_wait((yield from probe(address, CAUSE_TIMEOUT)), is_exchange)
-    return None
+def _explain_delay(error: Error, address: str, method: str, fields: Mapping[str, object]) -> Steps[Error]:
+    """Returns the error of an unanswered call. It names the members, if a working agent waits for those."""
+    is_exchange = bool(fields.get("under_lock")) and not fields.get("exchanged_by")
+    cause = None
+    if is_exchange or method not in LOCAL_METHODS:
+        with suppress(Error):
+            cause = cause_of_wait((yield from probe(address, CAUSE_TIMEOUT)), is_exchange)
+
+    if cause is None:
+        return OutcomeUnknown(*error.args)
+    # A read changes nothing.
+    kind = Unavailable if method == "Values" else OutcomeUnknown
+    return kind(f"no answer in time: the agent at {address} {cause}")
 
 
 def supervise(

@@ -48,10 +48,6 @@ class NotSent(NoAgent):
     """The request has not reached the agent or has no effect, so it is safe to repeat."""
 
 
-class NegativeTimeout(NotSent, ValueError):
-    """The timeout is negative, as when a caller passes the rest of a deadline that is over."""
-
-
 class TooFewNodes(Error):
     """The message is published and keeps spreading, but only `reached` nodes have confirmed it in time.
 

@@ -37,6 +37,10 @@ class _Undecidable(OutcomeUnknown):
     """The agent cannot tell whether an earlier attempt has taken effect."""
 
 
+class _NegativeTimeout(NotSent, ValueError):
+    """The caller has passed the rest of a deadline that is over. Programs catch either class."""
+
+
 @dataclass(frozen=True)
 class WriteOptions:
     id: str | None
@@ -50,6 +54,9 @@ class WriteOptions:
         # True would count as one node, and so wait for nothing.
         if self.wait not in (None, "all") and not (type(self.wait) is int and self.wait > 0):
             raise ValueError(f'wait is {self.wait!r}; use a number of agents from 1, or "all"')
+
+        if isinstance(self.timeout, int | float) and self.timeout < 0:
+            raise _NegativeTimeout(f"timeout is {self.timeout!r}; use seconds from 0, or None")
 
         check_texts(id=self.id)
         check_count("wait", None if self.wait == "all" else self.wait)

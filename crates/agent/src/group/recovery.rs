@@ -366,7 +366,7 @@ async fn force_here(
             Err(error) => error,
         };
 
-        let may_pass = match &error {
+        let is_temporary = match &error {
             // Former members that have just restarted are a majority of their old view, until they have decided its end again.
             ForceError::Refused(change::ForceError::Majority) => had_left,
             // A member that has just started counts all others as reachable for a while. Asking again is safe, because
@@ -376,7 +376,7 @@ async fn force_here(
             }
             _ => false,
         };
-        if !may_pass || Instant::now() >= deadline {
+        if !is_temporary || Instant::now() >= deadline {
             return Err(refusal(error.to_string()));
         }
         sleep(RETRY_DELAY).await;

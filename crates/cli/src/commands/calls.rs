@@ -1,6 +1,8 @@
 //! Runs a command with its agent, its output and its time limit.
 
-pub(crate) use roundelay_client::calls::{POLL, ask, long_call, members, response, status};
+pub(crate) use roundelay_client::calls::{
+    POLL, ask, limited_call, long_call, members, response, status,
+};
 
 use crate::{
     args::client::{AgentTarget, Call},
@@ -28,8 +30,7 @@ pub(crate) async fn with_agent<T: Termination>(
 ) -> anyhow::Result<ExitCode> {
     with_link(call, awaited, Patience::within(call.timeout), async |link, output| {
         link.confirm();
-        let work = Box::pin(work(&link.agent, output));
-        if call.timeout.is_some() { work.await } else { long_call(&link.agent, work).await? }
+        limited_call(&link.agent, Box::pin(work(&link.agent, output))).await?
     })
     .await
 }

@@ -16,7 +16,7 @@ use roundelay_client::{
     api::{obstacle::obstacle, v1},
     connection::{Agent, NoAgent},
     explanation::Lost,
-    holds::{self, Change, require_holds},
+    holds::{self, LockChange, require_holds},
     link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
     waits::Awaited,
 };
@@ -115,7 +115,8 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     let mut link = link.await.with_context(failure)?;
     link.is_final = args.timeout.is_none();
 
-    let answer = Change::new("--renew").renew(&mut link, args.name.as_str(), &id.to_string()).await;
+    let answer =
+        LockChange::named("--renew").renew(&mut link, args.name.as_str(), &id.to_string()).await;
     let hold = match answer {
         Err(error) if error.is::<Lost>() => {
             reporter.error(&format!("{}: {error}", failure()));

@@ -1,7 +1,7 @@
 //! `roundelay unlock`: releases a detached hold, or breaks a lock.
 
 use super::{
-    calls::{long_call, with_link},
+    calls::{limited_call, with_link},
     holds::{as_unavailable, explain},
     jobs,
 };
@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use roundelay_client::{
     api::{user_name, v1},
     connection::Agent,
-    holds::{Change, unreachable_holder},
+    holds::{LockChange, unreachable_holder},
     link::{Link, Patience},
     waits::Awaited,
 };
@@ -38,7 +38,7 @@ pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow:
         let Some(id) = id else { return break_lock(link, lock, fence, output).await };
 
         let hold = id.to_string();
-        let released = Change::new(COMMAND).release(link, &lock, &hold).await;
+        let released = LockChange::named(COMMAND).release(link, &lock, &hold).await;
         released
             .map_err(as_unavailable)
             .with_context(|| format!("cannot release the lock {lock}"))?;
@@ -58,7 +58,7 @@ async fn break_lock(
 ) -> anyhow::Result<()> {
     let request =
         v1::BreakRequest { lock: lock.clone(), by: user_name(), holder: fence, ..<_>::default() };
-    let answer = Change::new(COMMAND).break_lock(link, &request).await;
+    let answer = LockChange::named(COMMAND).break_lock(link, &request).await;
     let v1::BreakResponse { broken, unreachable } =
         answer.map_err(as_unavailable).with_context(|| format!("cannot break the lock {lock}"))?;
 
@@ -130,7 +130,7 @@ async fn wait_for_commands(
 
     loop {
         let reply =
-            long_call(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
+            limited_call(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
         let answer = reply.map_err(|status| explain(agent, &status))?.into_inner();
         let silent = answer.silent;
         let (remaining, next): (Vec<_>, Vec<_>) =

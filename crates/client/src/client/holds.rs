@@ -4,7 +4,7 @@ use super::{log, non_empty};
 use crate::{
     Client, Error, ErrorKind, LockBuilder,
     api::{user_name, v1},
-    holds::{Change, unreachable_holder},
+    holds::{LockChange, unreachable_holder},
     link::{Link, Patience},
     waits::Awaited,
 };
@@ -147,9 +147,9 @@ pub(super) async fn release(client: &Client, name: String, id: String) -> Result
 /// Makes a change on the connection for locks, within the time limit.
 async fn change<T>(
     client: &Client,
-    work: impl for<'a> FnOnce(&'a mut Change, &'a mut Link) -> BoxFuture<'a, anyhow::Result<T>>,
+    work: impl for<'a> FnOnce(&'a mut LockChange, &'a mut Link) -> BoxFuture<'a, anyhow::Result<T>>,
 ) -> Result<T, Error> {
-    let mut change = Change::new("this call");
+    let mut change = LockChange::named("this call");
     let link = Link::when_running(client.locks.clone(), Patience::within(client.timeout), log);
     let call = async { work(&mut change, &mut link.await?).await };
 

@@ -164,7 +164,8 @@ fn address_is_accepted_as_the_agent_prints_it() {
     let [port] = free_ports();
     group.dir.write("web2.toml", format!("listen = \"127.0.0.1:{port}\"\njoin = \"{url}\"\n"));
     let mut second = group.dir.start("agent --name web2 --config web2.toml");
-    second.wait_view_size(2);
+    second.wait_text("in the group");
+    group[0].wait_view_size(2);
     second.stop();
     group.stop();
 }
