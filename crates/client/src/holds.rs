@@ -77,7 +77,7 @@ impl LockChange {
         loop {
             match self.attempt(link, &call).await {
                 Err(error) if repetition == Repetition::Harmless || !self.is_uncertain => {
-                    link.recover(error).await?
+                    link.recover(error).await?;
                 }
                 answer => return answer,
             }

@@ -80,6 +80,7 @@ settings that need a restart. It notices new keys and certificates without a sig
 
 `roundelay config show` prints the settings of this shell with their sources. It asks no running agent, whose flags, \
 environment and file may differ. Exit code 2 means that a setting is invalid. For a file, the error names the line and column.
+A warning means that an agent would refuse these settings, unless its flags add what is missing.
 
 Examples:
   roundelay config show
