@@ -73,12 +73,16 @@ impl StatusSource {
     pub(crate) async fn known_here(&self) -> v1::StatusResponse {
         let node = &self.node;
         self.group.refresh().await;
+        let status = node.brief_status().await;
+
+        // Nothing may wait between this and the view. An observer that found its member meanwhile would report the
+        // majority of that member together with its own, empty holds.
         let member = self.group.route.upstream().current();
         let position = member.as_ref().map_or(0, |it| it.status.position).max(self.log.reached());
         let readiness = self.group.describe(position);
         let provisional = self.group.read(Readiness::is_searching);
-        let status = node.brief_status().await;
         let (view, quorum) = self.view(&status);
+
         let missing = self.missing(&status);
         // A former member still has the id of its old group, although it may observe one that `force` has created.
         let group = status.founding.as_ref().filter(|_| !node.observes()).and_then(|it| it.run);
