@@ -99,6 +99,14 @@ impl Wait {
         let mut cause = None;
         let find_cause = async {
             sleep(limit.saturating_sub(CAUSE_TIME.min(limit / 4))).await;
+
+            // This stands unless the question ends in time. A shorter limit would blame a healthy agent.
+            if limit / 4 >= CAUSE_TIME {
+                cause = Some(format!(
+                    "the agent at {} does not respond",
+                    self.connector.target.address
+                ));
+            }
             let is_long = true;
             cause = Box::pin(self.cause(is_long)).await;
             pending::<Infallible>().await

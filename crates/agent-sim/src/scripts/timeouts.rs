@@ -26,6 +26,22 @@ fn message_names_the_silent_members() {
 }
 
 #[test]
+fn frozen_agent_is_named() {
+    on_fleet(Setup::of(1), |fleet| {
+        let reader = fleet.spawn(0, async {
+            let client = connect().await;
+            sleep(secs(2)).await;
+            client.with_timeout(secs(2)).members().await.unwrap_err()
+        });
+        fleet.wait(secs(1));
+        fleet.freeze(0);
+
+        let text = fleet.join(reader).to_string();
+        assert!(text.ends_with("the agent at 127.0.0.1:7464 does not respond"), "{text}");
+    });
+}
+
+#[test]
 fn read_under_a_lock_blames_the_members_and_changes_nothing() {
     on_fleet(Setup::of(3), |fleet| {
         let reader = fleet.spawn(0, async {
