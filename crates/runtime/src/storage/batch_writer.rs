@@ -1,8 +1,7 @@
 //! A thread that writes changes in batches, and repeats a failed write instead of stopping the node.
 
-use super::Result;
 use crate::host::worker::{Work, Worker};
-use std::{io, time::Duration};
+use std::{fmt::Display, io, time::Duration};
 use tokio::time::Instant;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -10,17 +9,18 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The files of one thread, and the changes that are not on disk yet.
 pub(super) trait Store: Send + 'static {
     type Change: Send;
+    type Error: Display;
 
     /// Names the data in log lines.
-    const CONTENT: &str;
+    fn content(&self) -> &str;
 
     fn add(&mut self, change: Self::Change);
 
     /// Writes all changes so far. After an error, it keeps them for the next call.
-    fn write(&mut self, is_last: bool) -> Result<()>;
+    fn write(&mut self, is_last: bool) -> Result<(), Self::Error>;
 
     /// Tells the node the result of a write.
-    fn report(&mut self, written: &Result<()>);
+    fn report(&mut self, _: &Result<(), Self::Error>) {}
 
     /// Returns when a write is due even without a change.
     fn due(&self) -> Option<Instant> {
@@ -64,13 +64,14 @@ impl<S: Store> Work for Batching<S> {
         changes.for_each(|change| self.store.add(change));
 
         let written = self.store.write(is_last);
+        let content = self.store.content();
         match &written {
-            Ok(()) if self.has_failed => tracing::info!("saved {}", S::CONTENT),
+            Ok(()) if self.has_failed => tracing::info!("saved {content}"),
             Err(error) if is_last => {
-                tracing::warn!("cannot save {} before stopping: {error}", S::CONTENT);
+                tracing::warn!("cannot save {content} before stopping: {error}");
             }
             Err(error) if !self.has_failed => {
-                tracing::warn!("cannot save {}: {error}; trying again every second", S::CONTENT);
+                tracing::warn!("cannot save {content}: {error}; trying again every second");
             }
             Ok(()) | Err(_) => {}
         }

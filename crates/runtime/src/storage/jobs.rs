@@ -40,6 +40,8 @@ use tokio::{
     time::Instant,
 };
 
+/// Names the data in log lines.
+const CONTENT: &str = "the job records";
 /// The snapshot.
 pub(super) const FILE: &str = "jobs";
 /// Each entry has its length in four bytes, and then the format of the snapshot.
@@ -116,8 +118,11 @@ impl JobFile {
 
 impl Store for Writer {
     type Change = Save;
+    type Error = super::StorageError;
 
-    const CONTENT: &str = "the job records";
+    fn content(&self) -> &str {
+        CONTENT
+    }
 
     fn add(&mut self, mut save: Save) {
         save.changed.append(&mut self.last.changed);
@@ -206,7 +211,7 @@ fn load(dir: &Path) -> Result<Vec<Arc<Job>>> {
 
     let snapshot = decode(&snapshot);
     if snapshot.is_none() {
-        set_damaged_aside(&path, Writer::CONTENT, "their checksum is wrong")?;
+        set_damaged_aside(&path, CONTENT, "their checksum is wrong")?;
     }
 
     // A crash can leave a part of an entry at the end. That one was never confirmed.

@@ -1,97 +1,72 @@
 //! Saves the latest value of something on a thread, because a disk may be slow. A failed save is repeated.
 
-use crate::{
-    host::worker::{Work, Worker},
-    sync::lock,
-};
+use super::batch_writer::{BatchWriter, Store};
+use crate::sync::lock;
 use std::{
     io,
     sync::{Arc, Mutex},
-    time::Duration,
 };
-
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Controls the thread. Dropping it waits for a last attempt to save an unsaved value.
 pub(super) struct Saver<T> {
-    /// The latest value, until the thread takes it.
+    /// The latest value, until the thread takes it. So a disk that hangs causes no queue.
     latest: Arc<Mutex<Option<T>>>,
-    /// None while the saver is dropped.
-    thread: Option<Worker<()>>,
+    thread: BatchWriter<()>,
 }
 
 /// The state of the thread.
 struct Saving<T, W> {
-    what: String,
+    content: String,
     write: W,
     latest: Arc<Mutex<Option<T>>>,
-    /// The value of a failed attempt.
     unsaved: Option<T>,
 }
 
 impl<T: Send + 'static> Saver<T> {
-    /// Starts the thread. `what` names the values in the log.
+    /// Starts the thread. `content` names the values in the log.
     pub(super) fn start(
-        what: String,
+        content: String,
         write: impl Fn(&T) -> io::Result<()> + Send + 'static,
     ) -> io::Result<Self> {
         let latest = Arc::new(Mutex::new(None));
-        let saving = Saving { what, write, latest: Arc::clone(&latest), unsaved: None };
-        Ok(Self { latest, thread: Some(Worker::start("roundelay-saver", saving)?) })
+        let saving = Saving { content, write, latest: Arc::clone(&latest), unsaved: None };
+        Ok(Self { latest, thread: BatchWriter::start("roundelay-saver", saving)? })
     }
 
     /// Saves this value instead of any earlier one that is still unsaved.
     pub(super) fn save(&self, value: T) {
-        let is_woken = lock(&self.latest).replace(value).is_some();
-        if !is_woken && let Some(thread) = &self.thread {
-            thread.send(());
+        if lock(&self.latest).replace(value).is_none() {
+            self.thread.send(());
         }
     }
 }
 
-impl<T> Drop for Saver<T> {
-    fn drop(&mut self) {
-        if let Some(thread) = self.thread.take() {
-            thread.finish();
-        }
-    }
-}
+impl<T: Send + 'static, W: Fn(&T) -> io::Result<()> + Send + 'static> Store for Saving<T, W> {
+    type Change = ();
+    type Error = io::Error;
 
-impl<T: Send + 'static, W: Fn(&T) -> io::Result<()> + Send + 'static> Work for Saving<T, W> {
-    type Job = ();
-
-    fn turn(&mut self, wake_ups: impl Iterator<Item = ()>, is_last: bool) {
-        wake_ups.for_each(drop);
-        let what = &self.what;
-        let has_failed = self.unsaved.is_some();
-
-        // A newer value replaces the unsaved one.
-        let Some(value) = lock(&self.latest).take().or(self.unsaved.take()) else { return };
-
-        match (self.write)(&value) {
-            Ok(()) if has_failed => tracing::info!("saved {what}"),
-            Ok(()) => {}
-            Err(error) if is_last => {
-                tracing::warn!(%error, "cannot save {what} before stopping");
-            }
-            Err(error) => {
-                if !has_failed {
-                    tracing::warn!(%error, "cannot save {what}; trying again every second");
-                }
-                self.unsaved = Some(value);
-            }
-        }
+    fn content(&self) -> &str {
+        &self.content
     }
 
-    fn idle_time(&self) -> Duration {
-        if self.unsaved.is_some() { RETRY_DELAY } else { Duration::MAX }
+    fn add(&mut self, (): ()) {
+        self.unsaved = lock(&self.latest).take();
+    }
+
+    fn write(&mut self, _is_last: bool) -> io::Result<()> {
+        self.unsaved.as_ref().map(&self.write).transpose()?;
+        self.unsaved = None;
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::mpsc::{self, Receiver};
+    use std::{
+        sync::mpsc::{self, Receiver},
+        time::Duration,
+    };
 
     /// Starts a saver whose first attempts fail. The receiver gets the value of each attempt.
     fn failing(failures: usize) -> (Saver<u32>, Receiver<u32>) {

@@ -27,6 +27,8 @@ use std::{
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+/// Names the data in log lines.
+const CONTENT: &str = "the retained values";
 /// The file exists once a topic has had a value. Earlier versions ignore it.
 pub(super) const FILE: &str = "values.redb";
 
@@ -67,7 +69,7 @@ impl ValueFile {
         let path = dir.join(FILE);
         let saved = match load(&path) {
             Err(StorageError::Damaged { reason, .. }) => {
-                set_damaged_aside(&path, Writer::CONTENT, &reason)?;
+                set_damaged_aside(&path, CONTENT, &reason)?;
                 Vec::new()
             }
             loaded => loaded?,
@@ -122,8 +124,11 @@ impl ValueFile {
 
 impl Store for Writer {
     type Change = Job;
+    type Error = StorageError;
 
-    const CONTENT: &str = "the retained values";
+    fn content(&self) -> &str {
+        CONTENT
+    }
 
     fn add(&mut self, job: Job) {
         match job {
