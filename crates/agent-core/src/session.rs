@@ -17,7 +17,7 @@ mod types;
 
 pub use types::{Config, Effect, Input, Loss, Mutation, NotTaken, Reading, Renewed, Take};
 
-use crate::timing::{HAND_OVER_TIME, longest_grace};
+use crate::timing::{CONVERSION_TIME, longest_grace};
 use alloc::vec::Vec;
 use core::{mem, time::Duration};
 use roundelay_core::{holds::HoldId, id::mix64, time::Time};
@@ -44,7 +44,7 @@ pub struct Session {
     /// Whether a guard is too short for the grace period, so that it would stop the client at once.
     needs_hold: bool,
     /// If the agent exits, the time until which the guard may still become a hold.
-    hand_over: Option<Time>,
+    exit_by: Option<Time>,
     /// The time of the last input.
     now: Time,
     effects: Vec<Effect>,
@@ -113,7 +113,7 @@ impl Session {
             request: Request::NotBefore(now + delay),
             next_id: config.first_id,
             needs_hold: false,
-            hand_over: None,
+            exit_by: None,
             now,
             effects: Vec::new(),
         }
@@ -150,7 +150,7 @@ impl Session {
                     Carrier::Guard(guard) => guard.next_extension,
                     Carrier::Hold(hold) => hold.until,
                 };
-                [Some(of_carrier), self.next_request(), self.hand_over].into_iter().flatten().min()
+                [Some(of_carrier), self.next_request(), self.exit_by].into_iter().flatten().min()
             }
             Stage::Stopping => Some(self.deadline),
             Stage::Waiting | Stage::Stopped | Stage::Ended => None,
@@ -197,7 +197,7 @@ impl Session {
             Input::Stop(loss) => self.stop(loss),
             Input::Stopped if self.stage != Stage::Ended => self.stage = Stage::Stopped,
             Input::Disconnected => self.on_disconnected(),
-            Input::HandOver => self.on_hand_over(),
+            Input::Exit => self.on_exit(),
             Input::GuardReleased if self.request == Request::Release => {
                 self.request = Request::NotBefore(self.now);
             }
@@ -235,8 +235,8 @@ impl Session {
         let Request::Take { id, sent } = self.request else { panic!("no take is under way") };
 
         // An agent that exits makes one last attempt, at once.
-        let was_last = self.hand_over.is_some_and(|end| end <= sent + HAND_OVER_TIME);
-        let pause = if self.hand_over.is_some() { Duration::ZERO } else { RETRY_DELAY };
+        let was_last = self.exit_by.is_some_and(|end| end <= sent + CONVERSION_TIME);
+        let pause = if self.exit_by.is_some() { Duration::ZERO } else { RETRY_DELAY };
         self.request = Request::NotBefore(self.now + pause);
 
         if reason == NotTaken::Uncertain {
@@ -282,12 +282,12 @@ impl Session {
         }
     }
 
-    fn on_hand_over(&mut self) {
+    fn on_exit(&mut self) {
         if self.stage == Stage::Waiting {
             return self.stop(Loss::Exit);
         }
 
-        self.hand_over.get_or_insert(self.now + HAND_OVER_TIME);
+        self.exit_by.get_or_insert(self.now + CONVERSION_TIME);
         if let Request::NotBefore(time) = &mut self.request {
             *time = self.now;
         }
@@ -377,7 +377,7 @@ impl Session {
             self.effects.push(Effect::Extend(deadline));
         }
 
-        match self.hand_over {
+        match self.exit_by {
             Some(_) if self.guard.is_none() => self.end(Effect::Suspend),
             Some(end) if end <= self.now => self.stop(Loss::Exit),
             _ => self.send_request(),

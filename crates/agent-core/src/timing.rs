@@ -6,7 +6,7 @@ use roundelay_core::time::{Time, longest_elsewhere, shortest_elsewhere};
 /// How long a lock stays an ordinary one after its grant, so that a short command waits for no disk.
 pub const HOLD_DELAY: Duration = Duration::from_millis(100);
 /// How long an agent that exits waits for ordinary locks to become holds.
-pub const HAND_OVER_TIME: Duration = Duration::from_secs(1);
+pub const CONVERSION_TIME: Duration = Duration::from_secs(1);
 /// Even a long hold is renewed this often, so that its holder soon learns of a break.
 const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(1250);
 /// An abandoned hold is released again after this time, because the first release may have overtaken its take.

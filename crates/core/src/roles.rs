@@ -37,7 +37,7 @@ mod tests;
 
 pub use absent::Absent;
 pub(crate) use absent::after_absent;
-pub(crate) use departure::{Exit, Progress};
+pub(crate) use departure::{Condition, Exit};
 pub use departure::{HAND_OVER_TIMEOUT, LEAVE_PATIENCE};
 pub(crate) use fleet::Fleet;
 pub use machine::Roles;

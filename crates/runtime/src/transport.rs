@@ -34,7 +34,7 @@ pub use refusals::RefusedCalls;
 
 use crate::security::tls::Tls;
 use admission::Admission;
-use dialer::Link;
+use dialer::OpenLink;
 use inbound::Inbound;
 use outbox::Outbox;
 use reverse::ReverseLink;
@@ -84,7 +84,7 @@ pub(crate) enum LinkEvent {
     /// A peer has dialed a connection for this node to send on.
     Reverse(Box<ReverseLink>),
     /// A node has answered at a join address. `link` is the connection, if that node keeps it open.
-    Found { name: Name, address: String, link: Option<Link> },
+    Found { name: Name, address: String, link: Option<OpenLink> },
     /// This peer mistakes the node for a member of its own group.
     MistakenForMember { name: Name, address: String },
     /// A log line for operators.

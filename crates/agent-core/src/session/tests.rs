@@ -180,7 +180,7 @@ fn lock_outlasts_a_client_that_may_still_work() {
 #[test]
 fn hold_outlasts_its_session() {
     assert_eq!(held().at(400, Input::Disconnected), [Suspend]);
-    assert_eq!(held().at(400, Input::HandOver), [Suspend]);
+    assert_eq!(held().at(400, Input::Exit), [Suspend]);
 
     let resumed = Input::Resumed { id: ID, ttl: TTL, sent: at(500) };
     assert_eq!(new(Take::Required).at(900, resumed), [Announce(Some(ID)), Start(at(10_500))]);
@@ -190,7 +190,7 @@ fn hold_outlasts_its_session() {
 fn exiting_agent_makes_one_attempt_to_take_a_hold() {
     let exiting = || {
         let mut session = guarded();
-        assert_eq!(session.at(10, Input::HandOver), [Effect::Take(ID)]);
+        assert_eq!(session.at(10, Input::Exit), [Effect::Take(ID)]);
         session
     };
 
@@ -218,7 +218,7 @@ fn client_can_wait_for_its_hold() {
 
 #[test]
 fn hold_of_a_client_that_never_starts_is_released() {
-    for input in [Input::HandOver, Input::Disconnected, Input::Stopped, Input::Stop(broken())] {
+    for input in [Input::Exit, Input::Disconnected, Input::Stopped, Input::Stop(broken())] {
         let mut session = waiting(Take::Required);
         assert!(!session.at(10, input).contains(&Finish));
         assert_eq!(session.at(50, TAKEN), [Finish]);
@@ -249,7 +249,7 @@ fn client_does_not_start_with_a_lost_guard() {
 #[test]
 fn take_from_before_the_exit_is_not_the_last_attempt() {
     let mut session = taking();
-    assert_eq!(session.at(200, Input::HandOver), []);
+    assert_eq!(session.at(200, Input::Exit), []);
     assert_eq!(session.at(300, Input::NotTaken(NotTaken::Refused)), [Effect::Take(NEXT_ID)]);
 }
 
@@ -268,7 +268,7 @@ fn take_without_an_answer_is_abandoned() {
         waiting(Take::First).at(200, UNCERTAIN),
         [Abandon(ID), Refuse(Loss::NotStored), Finish]
     );
-    assert_eq!(waiting(Take::Detached).at(200, Input::HandOver), [Refuse(Loss::Exit), Abandon(ID)]);
+    assert_eq!(waiting(Take::Detached).at(200, Input::Exit), [Refuse(Loss::Exit), Abandon(ID)]);
 }
 
 #[test]

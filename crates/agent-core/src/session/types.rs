@@ -88,7 +88,7 @@ pub enum Input {
     /// The call has ended, but the client may still work.
     Disconnected,
     /// The agent exits, but a client with a hold may go on.
-    HandOver,
+    Exit,
     /// The time of [`Session::next_timer`](super::Session::next_timer) has come.
     Timer,
 }

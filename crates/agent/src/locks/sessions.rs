@@ -16,7 +16,7 @@ use roundelay_agent_core::{
     attempt::Attempt,
     readiness::Need,
     session::{Input, Loss},
-    timing::HAND_OVER_TIME,
+    timing::CONVERSION_TIME,
 };
 use roundelay_client::{
     api::{
@@ -60,7 +60,7 @@ enum Phase {
     /// The agent waits for the clients that stop by themselves. All sessions go on.
     Waiting,
     /// The sessions end, but clients with a hold go on.
-    HandingOver,
+    Suspending,
     /// All clients of this machine have to stop.
     Stopping,
 }
@@ -193,7 +193,7 @@ impl LockSessions {
 
     /// The error for a ticket that releases nothing. The next instance of the agent may continue its hold.
     pub(crate) fn unknown_ticket(&self) -> Status {
-        if self.phase() == Phase::HandingOver {
+        if self.phase() == Phase::Suspending {
             unavailable(Loss::Exit)
         } else {
             refused(Code::NotFound, "the lock is no longer held")
@@ -211,7 +211,7 @@ impl LockSessions {
     }
 
     async fn end_sessions(&self, spares_holds: bool) {
-        self.phase.send_replace(if spares_holds { Phase::HandingOver } else { Phase::Stopping });
+        self.phase.send_replace(if spares_holds { Phase::Suspending } else { Phase::Stopping });
 
         drop(timeout(self.grants.stop_time() + CONFIRM_TIMEOUT, self.grants.all_released()).await);
         drop(timeout(self.extra_time(spares_holds), self.grants.ordinary_released()).await);
@@ -222,10 +222,10 @@ impl LockSessions {
         if self.grants.has_relayed() {
             // An observer that has ended cannot release its lock, which then lasts until its deadline. To exit without
             // leaving would cost the majority if several members did so.
-            HAND_OVER_TIME + self.acquirer.group.lease()
+            CONVERSION_TIME + self.acquirer.group.lease()
         } else if spares_holds {
             // The agent first tries to turn the lock into a hold, and stops the client only if that fails.
-            HAND_OVER_TIME
+            CONVERSION_TIME
         } else {
             Duration::ZERO
         }
@@ -267,7 +267,7 @@ impl LockSessions {
 
     /// Waits until the agent exits, and returns what that means for the session of this call.
     async fn exit(&self, call: &LockCall) -> Input {
-        let ends_sessions = |phase: &Phase| matches!(phase, Phase::HandingOver | Phase::Stopping);
+        let ends_sessions = |phase: &Phase| matches!(phase, Phase::Suspending | Phase::Stopping);
         let _ = self.phase.subscribe().wait_for(ends_sessions).await;
 
         // The hold of an observer's client does not depend on this agent, however that exits.
@@ -275,13 +275,13 @@ impl LockSessions {
             && if call.request.relayed {
                 Box::pin(self.stores_holds()).await
             } else {
-                self.phase() == Phase::HandingOver
+                self.phase() == Phase::Suspending
             };
-        if may_go_on { Input::HandOver } else { Input::Stop(Loss::Exit) }
+        if may_go_on { Input::Exit } else { Input::Stop(Loss::Exit) }
     }
 
     async fn stores_holds(&self) -> bool {
-        let status = timeout(HAND_OVER_TIME, self.acquirer.holds_status()).await;
+        let status = timeout(CONVERSION_TIME, self.acquirer.holds_status()).await;
         status.is_ok_and(|status| check_available(&status).is_ok())
     }
 

@@ -7,7 +7,7 @@ use super::{
     delivery::Delivery,
     effects::Cx,
     forwarding, membership,
-    neighbors::{Link, Neighbor},
+    neighbors::{LinkState, Neighbor},
     prefix::LEVELS,
     publisher::{Outlet, Publisher},
     repair::{self, Repair},
@@ -350,7 +350,7 @@ impl Gossip {
         }
 
         if let Some(neighbor) = self.shared.neighbors.get_mut(from) {
-            neighbor.advance(Link::Synced);
+            neighbor.advance(LinkState::Synced);
         }
         self.repair.arm(cx);
 
@@ -471,7 +471,7 @@ impl Gossip {
     /// Notes that a message has arrived from a peer. Returns whether it is a neighbour.
     fn note_message(&mut self, from: NodeId, now: Time) -> bool {
         let Some(neighbor) = self.shared.neighbors.get_mut(from) else { return false };
-        neighbor.advance(Link::Responsive);
+        neighbor.advance(LinkState::Responsive);
 
         if let Some(membership) = &mut self.membership {
             membership.note_alive(from, now);

@@ -16,7 +16,7 @@ pub(super) struct NeighborTable(BTreeMap<NodeId, Neighbor>);
 pub(super) struct Neighbor {
     /// Whether both sides gossip with each other: the peer is listed here, or has listed this node.
     is_accepted: bool,
-    link: Link,
+    link: LinkState,
     /// Whether rumors are pushed to it. Otherwise it gets announcements.
     is_eager: bool,
     /// The rumors that it is known to have. It may have restarted since.
@@ -40,7 +40,7 @@ pub(super) struct Neighbor {
 
 /// The state of the link to a neighbour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Link {
+pub(super) enum LinkState {
     #[default]
     Down,
     /// Nothing has arrived since the link came up: the peer may not know of this node.
@@ -104,7 +104,7 @@ impl NeighborTable {
         let Some(neighbor) = self.0.get_mut(&peer) else { return false };
 
         if neighbor.is_accepted {
-            neighbor.link = Link::Down;
+            neighbor.link = LinkState::Down;
             neighbor.reset();
             neighbor.pauses.clear();
         } else {
@@ -173,28 +173,28 @@ impl Neighbor {
     }
 
     pub(super) fn is_linked(&self) -> bool {
-        self.link > Link::Down
+        self.link > LinkState::Down
     }
 
     pub(super) fn is_responsive(&self) -> bool {
-        self.link >= Link::Responsive
+        self.link >= LinkState::Responsive
     }
 
     pub(super) fn is_synced(&self) -> bool {
-        self.link == Link::Synced
+        self.link == LinkState::Synced
     }
 
     pub(super) fn connect(&mut self) {
-        self.link = self.link.max(Link::Silent);
+        self.link = self.link.max(LinkState::Silent);
     }
 
     /// Treats a new link as if the greetings had been exchanged.
     pub(super) fn skip_greeting(&mut self) {
-        self.link = Link::Responsive;
+        self.link = LinkState::Responsive;
     }
 
     /// Advances the link to this state, if it is up.
-    pub(super) fn advance(&mut self, link: Link) {
+    pub(super) fn advance(&mut self, link: LinkState) {
         if self.is_linked() {
             self.link = self.link.max(link);
         }
@@ -202,7 +202,7 @@ impl Neighbor {
 
     /// Forgets what belongs to one connection or one instance of the peer.
     pub(super) fn reset(&mut self) {
-        self.link = self.link.min(Link::Silent);
+        self.link = self.link.min(LinkState::Silent);
         self.is_eager = true;
         self.common_hash = None;
         self.common_own_end = 0;

@@ -96,7 +96,7 @@ pub(super) struct Part {
 
 /// The effect of a part.
 #[derive(Debug)]
-pub(super) enum Progress {
+pub(super) enum PartOutcome {
     /// No correct donor sends this.
     Invalid,
     /// The part is a duplicate, or does not continue the state.
@@ -289,15 +289,15 @@ impl CatchUp {
         part: &Part,
         position: u64,
         now: Time,
-    ) -> Progress {
+    ) -> PartOutcome {
         let is_donor = self.source() == Some(from);
         // A snapshot from after the base shows that the view has ended.
         let is_after_base = self.base.is_some_and(|base| part.position > base);
         if !is_donor || is_after_base {
-            return Progress::Nothing;
+            return PartOutcome::Nothing;
         }
 
-        let Snapshot::Loading(download) = &mut self.snapshot else { return Progress::Nothing };
+        let Snapshot::Loading(download) = &mut self.snapshot else { return PartOutcome::Nothing };
         if part.position > position {
             return download.add(part, now);
         }
@@ -307,9 +307,9 @@ impl CatchUp {
         match &self.snapshot {
             // The timer starts the next round.
             Snapshot::Loading(download) if download.failures >= self.sources.len() => {
-                Progress::Nothing
+                PartOutcome::Nothing
             }
-            _ => Progress::Partial,
+            _ => PartOutcome::Partial,
         }
     }
 
@@ -349,15 +349,15 @@ impl CatchUp {
 
 impl Download {
     /// Adds a part if it is the next one.
-    fn add(&mut self, part: &Part, now: Time) -> Progress {
+    fn add(&mut self, part: &Part, now: Time) -> PartOutcome {
         let end = part.offset.saturating_add(part.bytes.len() as u64);
         if part.size > SNAPSHOT_BYTES_MAX as u64 || end > part.size {
-            return Progress::Invalid;
+            return PartOutcome::Invalid;
         }
 
         if part.snapshot != self.snapshot {
             if part.offset > 0 {
-                return Progress::Nothing;
+                return PartOutcome::Nothing;
             }
 
             // T8: parts of different snapshots are never combined.
@@ -368,18 +368,18 @@ impl Download {
 
         let at = self.state.len() as u64;
         if part.offset != at {
-            return Progress::Nothing;
+            return PartOutcome::Nothing;
         }
 
         self.since = now;
         if part.bytes.is_empty() && at < part.size {
-            return Progress::Nothing; // The donor announces the part.
+            return PartOutcome::Nothing; // The donor announces the part.
         }
 
         self.state.extend_from_slice(&part.bytes);
         if end < part.size {
-            return Progress::Partial;
+            return PartOutcome::Partial;
         }
-        Progress::Complete(self.state.split().freeze())
+        PartOutcome::Complete(self.state.split().freeze())
     }
 }

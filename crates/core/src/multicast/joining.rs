@@ -1,7 +1,7 @@
 //! Catch-up and joining: fetches the missing part of the order, and answers nodes that do the same.
 
 use super::{
-    catch_up::{ANNOUNCEMENT, CatchUp, Part, Progress},
+    catch_up::{ANNOUNCEMENT, CatchUp, Part, PartOutcome},
     journal::Journal,
     resend::{PART_MESSAGES_MAX, PartLimit},
     snapshot::{Answer, Donation, NO_SNAPSHOT, PATIENCE},
@@ -163,10 +163,10 @@ impl Multicast {
     pub(super) fn on_loaded(&mut self, from: NodeId, part: &Part, cx: &mut Cx<'_>) -> bool {
         let Some((catch_up, order)) = self.catching_up() else { return true };
         match catch_up.on_part(from, part, order.position, cx.now()) {
-            Progress::Invalid => return false,
-            Progress::Nothing => return true,
-            Progress::Partial => {}
-            Progress::Complete(state) => {
+            PartOutcome::Invalid => return false,
+            PartOutcome::Nothing => return true,
+            PartOutcome::Partial => {}
+            PartOutcome::Complete(state) => {
                 order.restore_state(part.position, state, cx);
                 catch_up.note_progress();
             }

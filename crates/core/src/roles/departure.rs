@@ -73,7 +73,7 @@ pub(crate) enum Exit {
 /// The state of a member in the protocols of the group.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
-pub(crate) struct Progress {
+pub(crate) struct Condition {
     /// Whether it has a link to another node that takes part in its group.
     pub(crate) has_peer: bool,
     pub(crate) has_quorum: bool,
@@ -91,7 +91,7 @@ pub(crate) struct Progress {
 #[derive(Clone, Copy)]
 pub(super) struct Situation<'a> {
     pub(super) me: NodeId,
-    pub(super) progress: Progress,
+    pub(super) condition: Condition,
     pub(super) plan: &'a Plan,
     pub(super) places: &'a Places,
     pub(super) spreading: &'a Spreading,
@@ -119,13 +119,13 @@ impl Departure {
         &self,
         plan: &Plan,
         places: &Places,
-        progress: Progress,
+        condition: Condition,
     ) -> Option<Storage> {
         let staying = places.leavers.staying(plan).voters;
         let others_go_on = staying.iter().any(|voter| !lacks_disk(voter.instance))
             || 2 * staying.len() > plan.voters.len();
 
-        let applies = self.keeps_storage && progress.has_disk && !others_go_on;
+        let applies = self.keeps_storage && condition.has_disk && !others_go_on;
         plan.storage().max(Some(Storage::DataDir)).filter(|_| applies)
     }
 
@@ -160,7 +160,7 @@ impl Departure {
         }
 
         let wait = self.next_wait(situation, now.since(since), cx);
-        let wait = wait.filter(|wait| now < self.deadline(*wait, since, situation.progress));
+        let wait = wait.filter(|wait| now < self.deadline(*wait, since, situation.condition));
         self.begin_wait(wait, cx);
 
         match wait {
@@ -192,15 +192,15 @@ impl Departure {
     }
 
     /// Whether the others have stopped without this member, or its leave could give the group to one without a disk.
-    fn has_to_stay(&self, Situation { progress, plan, places, .. }: Situation<'_>) -> bool {
-        let is_left_behind = self.ending_since.is_some() && !progress.has_quorum;
+    fn has_to_stay(&self, Situation { condition, plan, places, .. }: Situation<'_>) -> bool {
+        let is_left_behind = self.ending_since.is_some() && !condition.has_quorum;
         is_left_behind || plan.voters.iter().any(|voter| places.excludes(voter.instance))
     }
 
     /// A new view starts a new step, so that a successor that joins late still has time to catch up.
-    fn deadline(&self, wait: Wait, since: Time, progress: Progress) -> Time {
+    fn deadline(&self, wait: Wait, since: Time, condition: Condition) -> Time {
         if wait == Wait::CommonEnd {
-            let timeout = if progress.has_quorum { END_TIMEOUT } else { STEP_TIMEOUT };
+            let timeout = if condition.has_quorum { END_TIMEOUT } else { STEP_TIMEOUT };
             return self.ending_since.map_or(Time::MAX, |began| began + timeout);
         }
 
@@ -209,14 +209,14 @@ impl Departure {
     }
 
     fn next_wait(&self, situation: Situation<'_>, waited: Duration, cx: &Cx<'_>) -> Option<Wait> {
-        let Situation { progress, plan, places, spreading, fleet, .. } = situation;
+        let Situation { condition, plan, places, spreading, fleet, .. } = situation;
         let staying = places.leavers.staying(plan);
         let all_stop = staying.voters.iter().all(|voter| places.excludes(voter.instance));
 
         // Members that stop together keep their view (R11). If A, B and C left one by one, the last
         // view would list only C. After the restart, A and B could not continue without C's disk,
         // although they were a majority.
-        let can_stop = progress.has_disk
+        let can_stop = condition.has_disk
             && plan.voters.len() > 1
             && !cx.omits(RestartMutation::LeavesOneByOne);
         // When a whole fleet stops, nobody is left to pass the goodbyes on, and gossip still lists some of its nodes.
@@ -230,17 +230,17 @@ impl Departure {
             // This needs no quorum: the first members may have stopped already.
             return Some(Wait::CommonEnd);
         }
-        if !progress.has_quorum {
+        if !condition.has_quorum {
             return None;
         }
 
         let has_room = staying.vacancies() > 0 && plan.voters.len() < MEMBERS_MAX;
         // Gossip may also list the members of another group. They look like volunteers, but never get a link.
-        let counts_volunteers = progress.has_peer || self.wait == Some(Wait::Successor);
+        let counts_volunteers = condition.has_peer || self.wait == Some(Wait::Successor);
         let expects_successor =
             has_room && fleet.successors(plan, places).any(|it| !it.in_group || counts_volunteers);
         // A view change would remove a successor that has not caught up (V4).
-        let is_catching_up = self.wait == Some(Wait::Successor) && !progress.is_settled;
+        let is_catching_up = self.wait == Some(Wait::Successor) && !condition.is_settled;
 
         // The successor joins before this member leaves (R10). If C left A and B first, and A
         // failed before the successor is admitted, B would have no quorum. With C still in the
@@ -255,7 +255,7 @@ impl Departure {
             is_searched || !plan.survives_restart()
         } else if self.keeps_storage && !plan.survives_restart() {
             // The other members with disks may have died unnoticed.
-            waited < SEARCH_TIME || !progress.is_settled
+            waited < SEARCH_TIME || !condition.is_settled
         } else {
             waited < STOP_WINDOW
         };
@@ -268,14 +268,14 @@ impl Departure {
     /// members have delivered all messages. Their reports are equal, so that the next cut needs no message from the
     /// memory of any of them (T7).
     fn agree_on_end(&mut self, situation: Situation<'_>, cx: &mut Cx<'_>) -> Option<Exit> {
-        let Situation { me, progress, plan, .. } = situation;
-        if progress.is_leaving {
+        let Situation { me, condition, plan, .. } = situation;
+        if condition.is_leaving {
             self.ending_since.get_or_insert(cx.now());
         }
 
-        let position = progress.end?;
+        let position = condition.end?;
         let end = (plan.view, position);
-        if progress.hears_all {
+        if condition.hears_all {
             self.keeps_view_until = cx.now() + STOP_WINDOW;
         }
 

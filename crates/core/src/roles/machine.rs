@@ -7,7 +7,7 @@ mod invariants;
 
 use super::{
     Command, Event, Message, Timer,
-    departure::{Departure, Exit, Progress, Situation},
+    departure::{Condition, Departure, Exit, Situation},
     fleet::Fleet,
     lottery::{Candidate, Lottery, Opening, ROUND, ROUNDS_UNDER_LOAD},
     places::Places,
@@ -276,15 +276,15 @@ impl Roles {
         self.departure.awaits_others()
     }
 
-    /// Continues the departure. Returns how this node goes, or None while it waits. Only a member has `progress`.
+    /// Continues the departure. Returns how this node goes, or None while it waits. Only a member has a `condition`.
     pub(crate) fn depart(
         &mut self,
-        progress: Option<Progress>,
+        condition: Option<Condition>,
         gossip: &Gossip,
         cx: &mut Cx<'_>,
     ) -> Option<Exit> {
         let plan = self.plan().filter(|plan| plan.knows_departures()).cloned();
-        let place = progress.zip(plan);
+        let place = condition.zip(plan);
         if place.is_some() && self.spreading.leavers.add(self.me.instance) {
             self.spreading.announce_leavers(cx);
         }
@@ -292,16 +292,16 @@ impl Roles {
             self.retire(&self.me.name.clone(), cx);
         }
 
-        let Some((progress, plan)) = place else {
+        let Some((condition, plan)) = place else {
             self.places.kept_storage = None;
             return self.departure.decide(None, cx);
         };
         self.places.leavers.clone_from(&self.spreading.leavers);
-        self.places.kept_storage = self.departure.kept_storage(&plan, &self.places, progress);
+        self.places.kept_storage = self.departure.kept_storage(&plan, &self.places, condition);
 
         let situation = Situation {
             me: self.me.name.id(),
-            progress,
+            condition,
             plan: &plan,
             places: &self.places,
             spreading: &self.spreading,

@@ -246,9 +246,9 @@ impl Stack {
             return;
         }
 
-        let progress = self.group.as_ref().and_then(Group::progress);
+        let condition = self.group.as_ref().and_then(Group::condition);
         let mut exit = None;
-        role.roles.step(cx, |roles, cx| exit = roles.depart(progress, &gossip.machine, cx));
+        role.roles.step(cx, |roles, cx| exit = roles.depart(condition, &gossip.machine, cx));
         if let Some(group) = &mut self.group {
             group.change.machine.set_places(role.roles.machine.places());
             group.change.step(cx, ViewChange::remove_excluded);

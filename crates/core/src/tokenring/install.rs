@@ -4,7 +4,7 @@ use super::{
     fences::first_sequence,
     homes::Homes,
     lease::Lease,
-    links::Link,
+    links::PassLink,
     lock::Grant,
     placement::position_in_next,
     state::{Cx, Leaving, Ring, TokenRing},
@@ -55,7 +55,7 @@ impl TokenRing {
 
     fn new_report(&self) -> Report {
         let ring = self.ring();
-        let received = ring.links.iter().map(Link::received).collect();
+        let received = ring.links.iter().map(PassLink::received).collect();
         let mut report = Report { received, ..Report::default() };
 
         for (to, link) in ring.links.iter().enumerate() {
@@ -133,9 +133,9 @@ impl TokenRing {
     }
 
     /// Returns the links of the next view. An instance that has sent a stamp still counts as heard.
-    fn new_links(&self, next: &View, now: Time) -> Vec<Link> {
+    fn new_links(&self, next: &View, now: Time) -> Vec<PassLink> {
         let links = next.members.iter().map(|member| {
-            let mut link = Link::new(self.reachable.contains(&member.id), now);
+            let mut link = PassLink::new(self.reachable.contains(&member.id), now);
             link.was_heard = self.ring.as_ref().is_some_and(|ring| ring.has_heard(member));
             link
         });

@@ -17,7 +17,7 @@ pub(super) const ACK_EVERY: u64 = WINDOW / 16;
 
 /// The passes to one peer, and from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Link {
+pub(super) struct PassLink {
     /// Whether the peer is probably reachable.
     pub(super) up: bool,
     pub(super) down_since: Time,
@@ -41,7 +41,7 @@ pub(super) struct Pass {
     sent: Time,
 }
 
-impl Link {
+impl PassLink {
     /// Creates the link to a peer at the beginning of a view.
     pub(super) fn new(up: bool, now: Time) -> Self {
         Self { up, down_since: now, ..Self::default() }

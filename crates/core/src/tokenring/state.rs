@@ -3,7 +3,7 @@
 use super::{
     homes::Homes,
     lease::Lease,
-    links::Link,
+    links::PassLink,
     lock::{Grant, Lock},
     reservations::Reservations,
     types::{
@@ -83,7 +83,7 @@ pub(super) struct Ring {
     /// The other positions in ring order, beginning with the successor.
     pub(super) order: Vec<usize>,
     /// By position. The own one is unused.
-    pub(super) links: Vec<Link>,
+    pub(super) links: Vec<PassLink>,
     pub(super) homes: Homes,
     /// Whether a token that is created on demand is fresh, if all members are homes (H2).
     pub(super) unknown_fresh: bool,

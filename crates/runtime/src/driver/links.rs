@@ -10,7 +10,7 @@ use crate::{
     transport::{
         Arrival,
         admission::Admission,
-        dialer::{Connector, Link, Start},
+        dialer::{Connector, OpenLink, Start},
         inbound::{FromPeer, Inbounds},
         outbox::Outbox,
         reverse::ReverseLink,
@@ -52,7 +52,7 @@ pub(crate) struct Links {
     /// Dropped to end the search at these addresses.
     search: Option<watch::Sender<()>>,
     /// A link that the search has opened. It is used if gossip chooses its peer at once.
-    offered: Option<(NodeId, Link)>,
+    offered: Option<(NodeId, OpenLink)>,
     /// The number of messages that were dropped, because there was no link or its queues were full.
     dropped: u64,
     traffic: Arc<Counters>,
@@ -145,7 +145,7 @@ impl Links {
     }
 
     /// Keeps a link that the search has opened, in case gossip chooses its peer.
-    pub(crate) fn offer(&mut self, id: NodeId, link: Link) {
+    pub(crate) fn offer(&mut self, id: NodeId, link: OpenLink) {
         self.offered = Some((id, link));
     }
 

@@ -5,7 +5,7 @@ use crate::{
     event::Event,
     ready_flag::ReadyFlag,
     shared::Shared,
-    transport::{LinkEvent, dialer::Link, framing::FrameError, inbound::FromPeer},
+    transport::{LinkEvent, dialer::OpenLink, framing::FrameError, inbound::FromPeer},
     wire::{self, DecodeCache, Decoded, WireError},
 };
 use bytes::Bytes;
@@ -207,7 +207,7 @@ fn report_link(peer: NodeId, change: LinkChange, executor: &mut Executor) {
 }
 
 /// Lets gossip join the network of a node that has answered at a join address.
-fn join_through(name: Name, address: String, link: Option<Link>, executor: &mut Executor) {
+fn join_through(name: Name, address: String, link: Option<OpenLink>, executor: &mut Executor) {
     // Gossip may choose the node while it handles the command, and then uses the link.
     if let Some(link) = link {
         executor.links().offer(name.id(), link);

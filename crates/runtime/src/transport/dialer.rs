@@ -119,7 +119,7 @@ pub(crate) enum Start {
     Now,
     After(Duration),
     /// The link exists already.
-    With(Link),
+    With(OpenLink),
 }
 
 impl Connector {
@@ -347,7 +347,7 @@ impl DialError {
 }
 
 /// An outgoing link, and the address that it leads to.
-pub(crate) struct Link {
+pub(crate) struct OpenLink {
     pub(super) outbox: Arc<Outbox>,
     pub(super) instance: InstanceId,
     pub(crate) address: String,
@@ -405,7 +405,7 @@ impl Dialer {
     }
 
     /// Dials, unless the first link exists already.
-    async fn establish(&self, first: Option<Link>) -> Result<Link, DialError> {
+    async fn establish(&self, first: Option<OpenLink>) -> Result<OpenLink, DialError> {
         if let Some(link) = first {
             return Ok(link);
         }
@@ -417,12 +417,21 @@ impl Dialer {
             return Err(DialError::OtherName(welcome.name));
         }
 
-        Ok(Link { outbox: self.connector.outbox(io, answers), instance: welcome.instance, address })
+        Ok(OpenLink {
+            outbox: self.connector.outbox(io, answers),
+            instance: welcome.instance,
+            address,
+        })
     }
 
     /// Reports the link to the driver, serves it until it ends, and reports that.
-    async fn hold(&mut self, link: Link, dial_time: Duration, stopped: &mut watch::Receiver<()>) {
-        let Link { outbox, instance, address } = link;
+    async fn hold(
+        &mut self,
+        link: OpenLink,
+        dial_time: Duration,
+        stopped: &mut watch::Receiver<()>,
+    ) {
+        let OpenLink { outbox, instance, address } = link;
         self.last_line.clear();
         self.had_link = true;
         self.forget_failure();

@@ -3,7 +3,7 @@
 use super::{
     LinkEvent,
     channel::Channel,
-    dialer::{Connector, DIAL_BACKOFF, DialError, Link},
+    dialer::{Connector, DIAL_BACKOFF, DialError, OpenLink},
     framing::Reader,
 };
 use crate::{backoff::Backoff, host::random, wire::Welcome};
@@ -134,7 +134,7 @@ impl Connector {
     fn found(&self, address: &str, welcome: Welcome, io: Channel, answers: Reader) -> LinkEvent {
         let link = if welcome.is_link {
             let outbox = self.outbox(io, answers);
-            Some(Link { outbox, instance: welcome.instance, address: address.to_owned() })
+            Some(OpenLink { outbox, instance: welcome.instance, address: address.to_owned() })
         } else {
             None
         };

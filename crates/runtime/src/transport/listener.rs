@@ -199,7 +199,7 @@ impl Caller<'_> {
             (handshake::FIRST_BYTE, Some(tls)) => self.secure(tls, io, has_guests).await,
             (handshake::FIRST_BYTE, None) => self.refuse(io.into(), NO_KEY_HERE),
             (first, _) if first != PREFACE[0] && has_guests => {
-                self.hand_over(io.into_stream().into()).await;
+                self.pass_guest(io.into_stream().into()).await;
             }
             // A node with credentials accepts no plain text.
             (_, Some(_)) => self.refuse(io.into(), NO_KEY_THERE),
@@ -212,7 +212,7 @@ impl Caller<'_> {
         let io = match handshake::answer(tls, io, has_guests).await {
             Ok(CallerKind::Peer(io)) => io,
             Ok(CallerKind::Guest(handshake)) => {
-                self.hand_over(Guest::with_tls(*handshake, tls)).await;
+                self.pass_guest(Guest::with_tls(*handshake, tls)).await;
                 return;
             }
             Err(HandshakeError::Gone(_)) => return,
@@ -225,7 +225,7 @@ impl Caller<'_> {
         self.welcome(io).await;
     }
 
-    async fn hand_over(&self, guest: Guest) {
+    async fn pass_guest(&self, guest: Guest) {
         if let Some(guests) = &self.listener.guests {
             // The send fails if the application no longer serves clients.
             let _ = guests.send(guest).await;

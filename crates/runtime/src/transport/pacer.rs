@@ -26,7 +26,7 @@ pub(super) struct Pacer {
     sent: u64,
     /// The amount that was sent before the last ping.
     pinged: u64,
-    read: Progress,
+    read: ReadMark,
     /// The unanswered pings, oldest first.
     pings: VecDeque<Ping>,
     answered: u64,
@@ -49,7 +49,7 @@ enum Peer {
 
 /// The amount that the peer has read, and when this node learned it.
 #[derive(Clone, Copy, Default)]
-struct Progress {
+struct ReadMark {
     bytes: u64,
     at: Time,
 }
@@ -57,7 +57,7 @@ struct Progress {
 struct Ping {
     at: Time,
     sent: u64,
-    read: Progress,
+    read: ReadMark,
     /// Whether the link was idle, so that the answer shows the shortest round trip.
     is_alone: bool,
 }
@@ -70,7 +70,7 @@ impl Pacer {
             window: WINDOW_FIRST,
             sent: 0,
             pinged: 0,
-            read: Progress::default(),
+            read: ReadMark::default(),
             pings: VecDeque::new(),
             answered: 0,
             wants_probe: true,
@@ -132,7 +132,7 @@ impl Pacer {
 
         self.peer = Peer::Counting;
         self.answered += new;
-        self.read = Progress { bytes: ping.sent, at: now };
+        self.read = ReadMark { bytes: ping.sent, at: now };
         self.latest = now.since(ping.at);
         // The path may have changed, so an idle link replaces the minimum.
         self.shortest = if ping.is_alone { self.latest } else { self.shortest.min(self.latest) };

@@ -526,7 +526,7 @@ impl Client {
     fn on_view_ends(&mut self, world: &mut World) -> Handled {
         match self.usage.habit {
             Habit::Healthy => Ok(()),
-            _ if self.known_hold.is_none() => self.step(session::Input::HandOver, world),
+            _ if self.known_hold.is_none() => self.step(session::Input::Exit, world),
             _ if self.dice.chance(200) => self.handle(Input::Finish, world),
             _ => Ok(()),
         }
@@ -546,7 +546,7 @@ impl Client {
 
     fn cause_incident(&mut self, world: &mut World) -> Handled {
         match (self.dice.below(3), &self.guard) {
-            (0, _) => self.step(session::Input::HandOver, world)?,
+            (0, _) => self.step(session::Input::Exit, world)?,
             (1, Some(guard)) => self.on_guard_ended(guard.ticket, false, world)?,
             _ => self.interrupt_agent(world),
         }

@@ -7,7 +7,7 @@ use crate::{
     holds::{self, Holds},
     id::NodeId,
     multicast::{self, Multicast},
-    roles::{Action, Progress, Standing, lacks_disk},
+    roles::{Action, Condition, Standing, lacks_disk},
     stack::{Command, Cx, Event},
     tokenring::{self, TokenRing},
 };
@@ -28,7 +28,7 @@ impl Group {
     }
 
     /// Returns what the departure of this node depends on, if it is a member.
-    pub(in crate::stack) fn progress(&self) -> Option<Progress> {
+    pub(in crate::stack) fn condition(&self) -> Option<Condition> {
         let change = &self.change.machine;
         change.view().filter(|_| !change.has_left())?;
 
@@ -40,7 +40,7 @@ impl Group {
         // The others go by the mark of the instance, so this member must not count itself differently.
         let saves_holds = self.holds.as_ref().map(|it| &it.machine).is_some_and(Holds::has_disk);
 
-        Some(Progress {
+        Some(Condition {
             has_peer: self.has_own_peer(),
             has_quorum: change.reaches_quorum(),
             hears_all: change.is_steady(),
