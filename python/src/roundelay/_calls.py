@@ -91,12 +91,17 @@ def write(
     return (yield from repeat(attempt, deadline))
 
 
-def repeat(attempt: Callable[[], Steps[T]], deadline: Deadline) -> Steps[T]:
-    """Repeats an attempt for as long as it certainly has no effect."""
+def repeat(attempt: Callable[[], Steps[T]], deadline: Deadline, restart: Deadline | None = None) -> Steps[T]:
+    """Repeats an attempt for as long as it certainly has no effect.
+
+    `restart` replaces the deadline once the agent is absent, because it then has to start and to find its group.
+    """
     while True:
         try:
             return (yield from attempt())
-        except (NotSent, Unavailable):
+        except (NotSent, Unavailable) as error:
+            if restart and isinstance(error, NotSent):
+                deadline = restart
             if not deadline.allows_retry():
                 yield deadline.left() or 0.0
                 raise

@@ -4,7 +4,6 @@ from collections.abc import Callable, Hashable, Mapping
 
 from . import _api, _calls
 from ._calls import Deadline
-from ._errors import NotSent, Unavailable
 from ._io.steps import Steps, T
 from ._status import SETTLE_TIMEOUT
 from ._turns import Turn
@@ -35,23 +34,9 @@ class Question:
             # Without a group, the questions of a queue must not each wait for it again, in turn.
             left = max(patience - turn.stalled_for(), 0)
             if was_queued:
-                return (yield from _repeat_across_restart(attempt, Deadline(left)))
+                return (yield from _calls.repeat(attempt, Deadline(left), Deadline(_calls.RESTART_MAX)))
 
             # The agent has to run at the start. But a lock outlives a restart of its agent.
             if not under_lock:
                 yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
             return (yield from _calls.repeat(attempt, Deadline(left)))
-
-
-def _repeat_across_restart(attempt: Callable[[], Steps[T]], deadline: Deadline) -> Steps[T]:
-    """Extends the deadline once the agent is absent, because it then has to start and to find its group."""
-    restart = Deadline(_calls.RESTART_MAX)
-    while True:
-        try:
-            return (yield from attempt())
-        except (NotSent, Unavailable) as error:
-            if isinstance(error, NotSent):
-                deadline = restart
-            if not deadline.allows_retry():
-                raise
-        yield _calls.RETRY
