@@ -6,7 +6,6 @@ pub(crate) mod causes;
 mod certificate;
 mod checks;
 mod data;
-pub(crate) mod description;
 mod disk;
 pub(crate) mod doctor;
 mod evidence;
@@ -25,7 +24,6 @@ mod summary;
 use crate::group::probe;
 
 pub use causes::sort_by_urgency;
-pub use description::Description;
 pub use doctor::{Doctor, diagnose};
 pub use evidence::Facts;
 pub(crate) use evidence::last_voters;

@@ -195,8 +195,11 @@ impl StatusSource {
             self.node.brief_status().await.founding.is_some_and(|it| !it.absent.is_empty());
 
         match reason {
-            Reason::Stray if let Some(other) = status.joins_other => OtherGroup::from(other)
-                .stops(if status.observer { &status.through } else { &status.node }),
+            Reason::Stray if let Some(other) = status.joins_other => {
+                OtherGroup::from(other)
+                    .stops(if status.observer { &status.through } else { &status.node })
+                    .text
+            }
             Reason::Refused if let Some(link) = self.group.refusing_members().next() => {
                 format!(
                     "alone in a group, because it cannot join {}: {}",

@@ -59,6 +59,8 @@ pub mod connection;
 #[doc(hidden)]
 pub mod connector;
 #[doc(hidden)]
+pub mod description;
+#[doc(hidden)]
 pub mod doubt;
 #[doc(hidden)]
 pub mod explanation;

@@ -53,7 +53,7 @@ impl SecondGroup {
             if self.found.send_replace(found).is_empty()
                 && let Some(first) = first
             {
-                output.error(OtherGroup::from(first).calls()).await;
+                output.error(OtherGroup::from(first).calls().text).await;
             }
         }
     }

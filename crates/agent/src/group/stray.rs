@@ -45,7 +45,7 @@ impl StrayGate {
 
     /// The reason why this agent does not work, if it is a stray.
     pub(crate) fn problem(&self) -> Option<String> {
-        Some(OtherGroup::from(self.other_group()?).stops(self.node.name().as_str()))
+        Some(OtherGroup::from(self.other_group()?).stops(self.node.name().as_str()).text)
     }
 
     /// Waits until this agent is a stray, and returns the reason.

@@ -2,13 +2,15 @@
 //! connection. The finding about such a cause comes first. The others keep their severity, and lose their remedies.
 
 use super::{
-    description::{Description, observed, observed_at},
     evidence::Evidence,
     finding::{Check, finding, is_problem},
     majority::CHECK_THIS_MACHINE,
     probe::Failure,
 };
-use roundelay_client::api::v1::{self, Finding, Severity};
+use roundelay_client::{
+    api::v1::{self, Finding, Severity},
+    description::{Description, observed, observed_at},
+};
 use roundelay_program::output::first_names;
 use std::{cmp::Reverse, collections::BTreeSet};
 

@@ -1,10 +1,7 @@
 //! Judges the certificate that an agent uses, and its files.
 
-use super::{
-    description::{observed, quoted},
-    finding::Verdict,
-};
-use roundelay_client::api::v1::Certificate;
+use super::finding::Verdict;
+use roundelay_client::{api::v1::Certificate, description::observed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A certificate should be renewed before this fraction of its lifetime remains.
@@ -15,7 +12,8 @@ pub(super) fn certificate(files: Option<&Certificate>, now: SystemTime) -> Verdi
     let in_use = files.in_use.as_deref();
     if !files.problem.is_empty() {
         let effect = in_use.map(|in_use| effect_of_problem(in_use, now));
-        return Err(quoted(files.problem.clone() + &effect.unwrap_or_default()));
+        let problem = observed(files.problem.clone() + &effect.unwrap_or_default());
+        return Err(problem.with_headline("the key or the certificate cannot be used".into()));
     }
     if files.valid_until == 0 {
         return Ok(observed("derived from the group key and renewed automatically"));

@@ -4,7 +4,6 @@ use super::{
     causes::Causes,
     certificate::certificate,
     data,
-    description::{observed, quoted},
     disk::disk,
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, Verdict, finding},
@@ -12,7 +11,10 @@ use super::{
     probe::Probe,
 };
 use roundelay::host::clock::wall_time;
-use roundelay_client::api::v1::{self, Finding, Severity};
+use roundelay_client::{
+    api::v1::{self, Finding, Severity},
+    description::observed,
+};
 use roundelay_program::output::holds_problem;
 use std::time::Duration;
 
@@ -56,7 +58,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
-    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(quoted(problem)))));
+    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
     let lease = locks::ignored_lease(examined.lease_ms, status.lease_ms);
     findings.extend(lease.map(|it| Check::Lease.finds("", Severity::Warning, it)));
 
@@ -64,7 +66,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     if status.quorum {
         findings.extend(jobs::check(jobs, lines_max));
 
-        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), quoted(why))).collect();
+        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), observed(why))).collect();
         findings.extend(Check::Lock.warns(&stuck, lines_max));
     }
     findings.extend(Check::Subscriber.warns(subscribers, lines_max));

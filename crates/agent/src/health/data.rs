@@ -1,10 +1,10 @@
 //! Checks the values of the agent, and the files that it has set aside.
 
-use super::{
-    description::{Description, observed, quoted},
-    finding::{Check, finding},
+use super::finding::{Check, finding};
+use roundelay_client::{
+    api::v1::{self, Finding, Reason, Severity},
+    description::{Description, observed},
 };
-use roundelay_client::api::v1::{self, Finding, Reason, Severity};
 use roundelay_program::output::first_names;
 
 pub(super) fn check(status: &v1::StatusResponse, examined: &v1::ExamineResponse) -> Vec<Finding> {
@@ -14,7 +14,7 @@ pub(super) fn check(status: &v1::StatusResponse, examined: &v1::ExamineResponse)
     let mut findings = Vec::new();
 
     if is(readiness.retain, Reason::Clock) {
-        findings.push(finding(Check::Values, "", Err(quoted(Reason::Clock.to_string()))));
+        findings.push(finding(Check::Values, "", Err(Reason::Clock.describe())));
     } else if is(readiness.service, Reason::Behind) {
         findings.push(finding(Check::Values, "", Err(behind())));
     } else if is(readiness.values, Reason::Behind) && is_overdue && status.quorum {

@@ -1,10 +1,7 @@
 //! Judges the test of a data directory.
 
-use super::{
-    description::{observed, quoted},
-    finding::Verdict,
-};
-use roundelay_client::api::v1;
+use super::finding::Verdict;
+use roundelay_client::{api::v1, description::observed};
 use roundelay_program::output::grouped;
 use std::time::Duration;
 
@@ -24,7 +21,7 @@ pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let free = format!("{} MB", grouped(free_bytes / 1_000_000));
 
     if !problem.is_empty() {
-        Err(quoted(format!("cannot write to {directory}: {problem}")))
+        Err(observed(format!("cannot write to {directory}: {problem}")))
     } else if took > SYNC_MAX {
         let slow = observed(format!("a small write to {directory} takes {ms:.0} ms"));
         Err(slow.with_hint("use a faster or less busy disk"))

@@ -1,13 +1,15 @@
 //! The observations of the agent and of its probes: which nodes run, and which are connected.
 
 use super::{
-    description::Description,
     inspector::Inspector,
     probe::{Failure, Fate, Probe},
     summary::is_observer,
 };
 use roundelay::core::view::EPOCH_VIEWS;
-use roundelay_client::api::v1::{self, member::State};
+use roundelay_client::{
+    api::v1::{self, member::State},
+    description::Description,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The answers of one agent, from which the checks start.

@@ -1,7 +1,9 @@
 //! The result of a check.
 
-use super::description::{Description, observed};
-use roundelay_client::api::v1::{Finding, Severity};
+use roundelay_client::{
+    api::v1::{Finding, Severity},
+    description::{Description, observed},
+};
 use roundelay_program::output::{first_names, without_codes};
 
 /// The most lines about healthy nodes, and the most about problems of one kind, without `--all`.

@@ -1,11 +1,11 @@
 //! Checks that the group has the right members: enough of them, in several zones, and with successors.
 
-use super::{
-    description::{Description, observed},
-    finding::Check,
-};
+use super::finding::Check;
 use roundelay::core::roles::SIZE_DEFAULT;
-use roundelay_client::api::v1::{self, Finding, Promotion, Severity, member::State};
+use roundelay_client::{
+    api::v1::{self, Finding, Promotion, Severity, member::State},
+    description::{Description, observed},
+};
 use roundelay_program::output::{counted, first_names};
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
 //! Reports the jobs that fail, are overdue or are paused.
 
-use super::{
-    description::{observed, quoted},
-    finding::{Check, is_problem},
+use super::finding::{Check, is_problem};
+use roundelay_client::{
+    api::v1::{Finding, JobInfo, Severity},
+    description::observed,
 };
-use roundelay_client::api::v1::{Finding, JobInfo, Severity};
 use roundelay_program::output::first_names;
 
 /// Returns the findings about jobs, the problems first. One line stands for those beyond the limit.
@@ -12,7 +12,7 @@ pub(super) fn check(jobs: &Result<Vec<JobInfo>, String>, lines_max: Option<usize
     let jobs = match jobs {
         Ok(jobs) => jobs,
         Err(why) => {
-            let warning = quoted(format!("not checked: {why}"));
+            let warning = observed("not checked").quoting(why);
             return vec![Check::Job.finds("", Severity::Warning, warning)];
         }
     };

@@ -1,9 +1,9 @@
 //! Reports a `--lease` that has no effect, and a `--ttl` that is too short.
 
-use super::description::{Description, observed};
 use crate::args::Lease;
 use roundelay::Limits;
 use roundelay_agent_core::timing::renewal_pause;
+use roundelay_client::description::{Description, observed};
 use roundelay_program::output::exactly;
 use std::time::Duration;
 

@@ -1,13 +1,15 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
 use super::{
-    description::{Description, observed, quoted},
     evidence::Evidence,
     finding::Verdict,
     probe::{Failure, Fate},
     summary::stray_problem,
 };
-use roundelay_client::api::{obstacle::unanswered, spare_members};
+use roundelay_client::{
+    api::{obstacle::unanswered, spare_members},
+    description::{Description, observed},
+};
 use roundelay_program::output::{DrainLine, first_names, shell_word};
 
 const NO_MAJORITY: &str = "cannot reach a majority of the group";
@@ -25,7 +27,7 @@ impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
         let status = self.status;
         if let Some(problem) = stray_problem(status) {
-            return Err(quoted(problem));
+            return Err(problem);
         }
         if status.view == 0 {
             return Err(self.outside());
@@ -102,7 +104,7 @@ impl Evidence<'_> {
         }
 
         if let Some(cause) = unanswered(self.status) {
-            return quoted(format!("no group found: {cause}"));
+            return cause.prefixed("no group found: ");
         }
 
         observed("no group found").with_remedy(format!(

@@ -1,7 +1,6 @@
 //! Checks whether the agent and the other nodes can reach each other.
 
 use super::{
-    description::{observed, observed_at, quoted},
     evidence::{Evidence, Facts, Probes, last_voters},
     finding::{Check, LINES_MAX, finding, is_problem},
     fleet,
@@ -9,7 +8,10 @@ use super::{
 };
 use futures_util::future::join_all;
 use roundelay::roles::SIZE_MIN;
-use roundelay_client::api::v1::{self, Finding, Severity};
+use roundelay_client::{
+    api::v1::{self, Finding, Severity},
+    description::{observed, observed_at},
+};
 use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
 
 /// The most nodes outside the view that are probed.
@@ -110,15 +112,14 @@ pub(super) fn condense(mut findings: Vec<Finding>) -> Vec<Finding> {
 pub(super) fn other_groups(status: &v1::StatusResponse, failed: &[v1::FailedLink]) -> Vec<Finding> {
     let strays = status.strays.iter().cloned().map(OtherGroup::from).map(|stray| {
         let name = stray.name.as_ref().unwrap_or(&stray.address);
-        finding(Check::Member, name, Err(quoted(stray.calls())))
+        finding(Check::Member, name, Err(stray.calls()))
     });
 
     // A stray is refused at its join addresses, which the first finding explains.
     let unnamed = failed.iter().filter(|link| link.peer.is_empty() && status.joins_other.is_none());
     let refusals = unnamed.map(|link| {
-        let text =
-            format!("{} cannot join a group through this address: {}", status.node, link.reason);
-        finding(Check::Member, &link.address, Err(quoted(text)))
+        let problem = observed(format!("{} cannot join a group through this address", status.node));
+        finding(Check::Member, &link.address, Err(problem.quoting(&link.reason)))
     });
     strays.chain(refusals).collect()
 }
@@ -163,7 +164,8 @@ fn reachability(
                 .with_remedy(remedy_for_absent(name, evidence)))
         }
         (_, Some(reason)) => {
-            Err(quoted(format!("{from} cannot connect to it at {address}: {reason}")))
+            Err(observed_at(address, |at| format!("{from} cannot connect to it at {at}"))
+                .quoting(reason))
         }
         (Err(why), _) if address.is_empty() => Err(observed(format!("not reachable: {why}"))),
         (Err(why), _) if probe.as_ref().is_err_and(Failure::is_of_dns) => {

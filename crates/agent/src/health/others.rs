@@ -2,14 +2,13 @@
 
 use super::{
     certificate::certificate,
-    description::{observed, quoted},
     disk::disk,
     evidence::Evidence,
     finding::{Check, finding},
     probe::Probe,
 };
 use roundelay::host::clock::wall_time;
-use roundelay_client::api::v1::Finding;
+use roundelay_client::{api::v1::Finding, description::observed};
 use roundelay_program::output::first_names;
 
 /// Returns the problems of the other members.
@@ -21,10 +20,10 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
             Some(Ok(examined)) => examined,
             // A link that fails has its finding already.
             Some(Err(cause)) if evidence.refusal(name).is_none() => {
-                let text = format!(
-                    "on {name}: the check has failed: {cause}; run `roundelay doctor` there"
-                );
-                findings.push(finding(Check::Disk, name, Err(quoted(text))));
+                let problem = observed(format!("on {name}: the check has failed"))
+                    .quoting(cause)
+                    .with_hint("run `roundelay doctor` there");
+                findings.push(finding(Check::Disk, name, Err(problem)));
                 continue;
             }
             _ => continue,
@@ -35,7 +34,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
             (Check::Disk, disk(examined.disk.as_ref())),
         ] {
             if let Err(problem) = verdict {
-                findings.push(finding(check, name, Err(problem.on_machine(name))));
+                findings.push(finding(check, name, Err(problem.prefixed(&format!("on {name}: ")))));
             }
         }
     }

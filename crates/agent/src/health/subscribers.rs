@@ -1,6 +1,5 @@
 //! Judges the named subscribers of this machine, for `doctor` and the dashboard.
 
-use super::description::{Description, observed};
 use crate::{
     message_log::MessageLog,
     messages::{
@@ -9,6 +8,7 @@ use crate::{
     },
 };
 use roundelay::host::clock::wall_ms;
+use roundelay_client::description::{Description, observed};
 use roundelay_program::output::{counted, lasting};
 
 /// A subscriber is behind if a message has waited for it this long.

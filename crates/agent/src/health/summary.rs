@@ -1,11 +1,14 @@
 //! Reads the state of the group from the status of an agent, without probes.
 
 use super::finding::{Check, is_problem};
-use roundelay_client::api::{
-    obstacle::{missing, obstacle},
-    readiness::Subject,
-    v1::{Finding, Member, Reason, Severity, StatusResponse},
-    versions,
+use roundelay_client::{
+    api::{
+        obstacle::{missing, obstacle},
+        readiness::Subject,
+        v1::{Finding, Member, Reason, Severity, StatusResponse},
+        versions,
+    },
+    description::Description,
 };
 use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
 
@@ -142,7 +145,7 @@ fn outage(status: &StatusResponse) -> Option<String> {
 }
 
 /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
-pub(super) fn stray_problem(status: &StatusResponse) -> Option<String> {
+pub(super) fn stray_problem(status: &StatusResponse) -> Option<Description> {
     let stray = if status.through.is_empty() { &status.node } else { &status.through };
     Some(OtherGroup::from(status.joins_other.clone()?).stops(stray))
 }

@@ -5,7 +5,10 @@ use crate::{
     event_log::Level,
     health::{embargo, sort_by_urgency},
 };
-use roundelay_client::api::v1::{self, Severity};
+use roundelay_client::{
+    api::v1::{self, Severity},
+    description::observed,
+};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -44,8 +47,8 @@ pub(super) fn describe(
 
     if let Some(text) = embargo(status) {
         let severity = Severity::Warning.into();
-        findings
-            .insert(0, v1::Finding { subject: "locks".into(), severity, text, ..<_>::default() });
+        let finding = v1::Finding { subject: "locks".into(), severity, ..<_>::default() };
+        findings.insert(0, observed(text).applied_to(finding));
     }
 
     let summary = labels.in_text(&summary);

@@ -68,7 +68,7 @@ pub(crate) struct MissingLine {
 impl AgentStatus {
     /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
     pub(crate) fn stray_problem(&self) -> Option<String> {
-        Some(self.joins_other.as_ref()?.stops(self.through.as_ref().unwrap_or(&self.node)))
+        Some(self.joins_other.as_ref()?.stops(self.through.as_ref().unwrap_or(&self.node)).text)
     }
 }
 
@@ -132,7 +132,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         lines.push(format!("the group keeps {size} members; this agent {}", promotion.describe()));
     }
     lines.extend(status.stray_problem());
-    lines.extend(status.strays.iter().map(OtherGroup::calls));
+    lines.extend(status.strays.iter().map(|stray| stray.calls().text));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
     if let Some(holds) = &status.holds {
         lines.extend(holds.problem());

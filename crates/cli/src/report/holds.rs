@@ -76,7 +76,7 @@ impl HoldLine {
 impl HoldsLine {
     /// Explains why commands get no holds, with the remedy.
     pub(crate) fn problem(&self) -> Option<String> {
-        holds_problem(!self.on, self.old_member.as_deref().unwrap_or_default())
+        holds_problem(!self.on, self.old_member.as_deref().unwrap_or_default()).map(|it| it.text)
     }
 
     pub(super) fn stored(&self) -> String {

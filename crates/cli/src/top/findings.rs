@@ -8,7 +8,10 @@ use ratatui::{
     text::{Line, Span},
 };
 use roundelay_agent::{FindingLine, Labels, health::sort_by_urgency};
-use roundelay_client::api::v1::{Finding, Severity};
+use roundelay_client::{
+    api::v1::{Finding, Severity},
+    description::observed,
+};
 use roundelay_program::output::lasting;
 use textwrap::{Options, WordSeparator, WordSplitter};
 use unicode_width::UnicodeWidthStr as _;
@@ -146,7 +149,9 @@ fn collect(snapshot: &Snapshot) -> Vec<Finding> {
     }
 
     let severity = Severity::Warning.into();
-    let warning = |subject, text| Finding { subject, severity, text, ..<_>::default() };
+    let warning = |subject, text: String| {
+        observed(text).applied_to(Finding { subject, severity, ..<_>::default() })
+    };
     let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
     findings.extend(snapshot.embargo.clone().map(|text| warning("locks".into(), text)));
     findings.extend(blocked.map(|it| warning(format!("lock {}", it.lock), it.obstacle.clone())));

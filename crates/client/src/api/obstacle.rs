@@ -1,7 +1,10 @@
 //! Reads from the status of an agent whom it waits for.
 
 use super::v1::StatusResponse;
-use crate::text::first_names;
+use crate::{
+    description::{Description, observed},
+    text::first_names,
+};
 
 /// Says why the agent can neither grant locks nor order messages, and what to do next.
 pub fn obstacle(status: &StatusResponse) -> Option<String> {
@@ -27,20 +30,19 @@ pub fn obstacle(status: &StatusResponse) -> Option<String> {
 /// Says what an agent without a view waits for.
 pub fn way_in(status: &StatusResponse) -> String {
     if status.waiting_for.is_empty() {
-        unanswered(status).unwrap_or_else(|| "`roundelay doctor` says what to do".into())
+        unanswered(status).map_or("`roundelay doctor` says what to do".into(), |it| it.text)
     } else {
         format!("it waits for {}, which must be running", first_names(&status.waiting_for))
     }
 }
 
 /// Names the addresses of `--join` at which nothing answers, with the remedy.
-pub fn unanswered(status: &StatusResponse) -> Option<String> {
+pub fn unanswered(status: &StatusResponse) -> Option<Description> {
     let (_, port) = status.unanswered.first()?.rsplit_once(':')?;
 
     let addresses = first_names(&status.unanswered);
-    Some(format!(
-        "nothing answers at {addresses}; check the address, start an agent there, and open TCP port {port}"
-    ))
+    let remedy = format!("check the address, start an agent there, and open TCP port {port}");
+    Some(observed(format!("nothing answers at {addresses}")).with_hint(remedy))
 }
 
 /// The names of the missing nodes that are in the view, or of those that are not.

@@ -1,6 +1,7 @@
 //! The reasons why an agent cannot vouch for an answer, in words.
 
 use super::v1::Reason;
+use crate::description::{Description, observed};
 use std::{error::Error, fmt};
 
 /// The subject of an answer.
@@ -17,29 +18,30 @@ impl Reason {
     pub fn lacks_state(self) -> bool {
         matches!(self, Self::Outside | Self::Searching)
     }
+
+    /// Returns the cause, and what to do about it.
+    pub fn describe(self) -> Description {
+        const WHY: &str = "`roundelay doctor` shows why";
+
+        match self {
+            Self::Other => observed("the agent cannot vouch for its answer").with_hint(WHY),
+            Self::Leaving => observed("the agent is leaving its group"),
+            Self::Stray => observed("the agent is in a group of its own, apart from the one that it should join"),
+            Self::Searching => observed("the agent has just started, and is still looking for its group").with_hint("try again"),
+            Self::Outside => observed("the agent is not in a group yet, or reaches none of its members").with_hint(WHY),
+            Self::NoMajority => observed("the agent cannot reach a majority of the group, so its answer may be out of date")
+                .with_hint("`roundelay doctor` says what to do"),
+            Self::Behind => observed("the agent has not caught up with its group, so its answer may be incomplete or out of date")
+                .with_hint(WHY),
+            Self::Clock => observed("the agent changes no values while other agents refuse it for its clock")
+                .with_hint("correct the clock, or renew an expired certificate"),
+        }
+    }
 }
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Other => "the agent cannot vouch for its answer; `roundelay doctor` shows why",
-            Self::Leaving => "the agent is leaving its group",
-            Self::Stray => "the agent is in a group of its own, apart from the one that it should join",
-            Self::Searching => "the agent has just started, and is still looking for its group; try again",
-            Self::Outside => "the agent is not in a group yet, or reaches none of its members; `roundelay doctor` shows why",
-            Self::NoMajority => {
-                "the agent cannot reach a majority of the group, so its answer may be out of date; `roundelay doctor` says \
-                 what to do"
-            }
-            Self::Behind => {
-                "the agent has not caught up with its group, so its answer may be incomplete or out of date; \
-                 `roundelay doctor` shows why"
-            }
-            Self::Clock => {
-                "the agent changes no values while other agents refuse it for its clock; correct the clock, or renew an \
-                 expired certificate"
-            }
-        })
+        self.describe().fmt(f)
     }
 }
 

@@ -1,7 +1,10 @@
 //! The texts that both an agent and its commands print: about other groups, drains and holders.
 
 use crate::text::{escape, fence_fields, lasting};
-use roundelay_client::api::v1;
+use roundelay_client::{
+    api::v1,
+    description::{Description, observed},
+};
 use serde::Serialize;
 use std::fmt;
 
@@ -20,30 +23,35 @@ pub struct OtherGroup {
 
 impl OtherGroup {
     /// Explains why the agent `stray`, whose `--join` leads to this node, does not work.
-    pub fn stops(&self, stray: &str) -> String {
+    pub fn stops(&self, stray: &str) -> Description {
         let stray = escape(stray);
-        format!(
+        observed(format!(
             "{stray} has a group of its own, but its --join leads to a different group ({self}), so it grants no \
-             locks and sends no messages. If the other group is the one to keep, run this on {stray}: roundelay \
-             join. Otherwise remove that address from --join, and restart the agent"
-        )
+             locks and sends no messages"
+        ))
+        .with_remedy(format!(
+            "If the other group is the one to keep, run this on {stray}: roundelay join. Otherwise remove that address \
+             from --join, and restart the agent"
+        ))
     }
 
     /// Explains that this node tries to join through an agent of the own group, or is in the list of one.
-    pub fn calls(&self) -> String {
+    pub fn calls(&self) -> Description {
         if self.listed {
-            return format!(
-                "{self} is in a different group, although --join lists it, and both groups grant the same locks. \
-                 Compare their `roundelay members`. On each machine of the group that you give up, let --join list the \
-                 other group, and run: roundelay join"
+            return observed(format!(
+                "{self} is in a different group, although --join lists it, and both groups grant the same locks"
+            ))
+            .with_remedy(
+                "Compare their `roundelay members`. On each machine of the group that you give up, let --join list the \
+                 other group, and run: roundelay join",
             );
         }
 
         let name = self.name.as_deref().map_or_else(|| "that machine".into(), escape);
-        format!(
-            "{self} is in a different group, although its --join leads to this one. If this group is the one to \
-             keep, run this on {name}: roundelay join"
-        )
+        observed(format!("{self} is in a different group, although its --join leads to this one"))
+            .with_remedy(format!(
+                "If this group is the one to keep, run this on {name}: roundelay join"
+            ))
     }
 }
 
@@ -178,17 +186,17 @@ impl From<v1::LockHolder> for HolderLine {
 }
 
 /// Explains why commands get no holds, with the remedy.
-pub fn holds_problem(is_off: bool, old_member: &str) -> Option<String> {
+pub fn holds_problem(is_off: bool, old_member: &str) -> Option<Description> {
     const EFFECT: &str = "so commands under a lock end when their agent stops";
 
     if is_off {
-        Some(format!(
-            "holds are off, {EFFECT}; unless a downgrade is under way, run `roundelay holds on`"
-        ))
+        let remedy = "unless a downgrade is under way, run `roundelay holds on`";
+        Some(observed(format!("holds are off, {EFFECT}")).with_hint(remedy))
     } else if old_member.is_empty() {
         None
     } else {
-        Some(format!("{} runs a version without holds, {EFFECT}; upgrade it", escape(old_member)))
+        let problem = format!("{} runs a version without holds, {EFFECT}", escape(old_member));
+        Some(observed(problem).with_hint("upgrade it"))
     }
 }
 

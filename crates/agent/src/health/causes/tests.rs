@@ -112,6 +112,7 @@ fn separate_faults_keep_their_remedies() {
     refused.examined.failed_links.push(v1::FailedLink { peer: "b".into(), ..<_>::default() });
     let found = trouble(&refused, Ok(outsider("b", "")), closed());
     assert_eq!(causes(&found), [("a", ""), ("b", ""), ("c", "a")]);
+    assert_eq!(found[1].headline, "a cannot connect to it at its address");
 }
 
 #[test]

@@ -1,12 +1,14 @@
 //! When a job runs next, when it is overdue, and what is wrong with it.
 
 use super::{format_time, jobs_command, started_runs, timing_of};
-use crate::health::description::{Description, observed};
 use roundelay::{
     calendar::Calendar,
     jobs::{Attempt, Cause, Definition, Job, Schedule, Timing},
 };
-use roundelay_client::api::v1::JobFinding;
+use roundelay_client::{
+    api::v1::JobFinding,
+    description::{Description, observed},
+};
 use roundelay_program::output::shell_word;
 use std::collections::BTreeSet;
 
