@@ -42,15 +42,17 @@ pub async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
 /// Pauses or resumes a job, which is safe to repeat.
 pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
     let request = v1::PauseJobRequest { name, paused, machine: String::new() };
-    loop {
+    link.repeat(async |link| {
         let mut calls = link.agent.calls.clone();
-        let error = match long_call(&link.agent, calls.pause_job(request.clone())).await? {
-            Ok(_) => return Ok(()),
-            Err(status) if Failure::of(&status).is_temporary() => link.postpone(&status),
-            Err(status) => link.agent.explain(&status),
-        };
-        link.recover(error).await?;
-    }
+        let answer = long_call(&link.agent, calls.pause_job(request.clone())).await;
+
+        match answer.inspect_err(|_| link.is_final = true)? {
+            Ok(_) => Ok(()),
+            Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
+            Err(status) => Err(link.agent.explain(&status)),
+        }
+    })
+    .await
 }
 
 /// Waits for a call that may take long. A frozen agent gets as much time as one that restarts.

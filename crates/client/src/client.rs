@@ -19,7 +19,7 @@ use crate::{
     address::DEFAULT_PORT,
     calls::set_paused,
     connector::Connector,
-    link::{Link, Patience, Target, runs_under_lock},
+    link::{Link, Notice, Patience, Target, runs_under_lock},
     waits::{Awaited, Wait},
     writer::Retention,
 };
@@ -118,7 +118,7 @@ impl Client {
 
     /// Returns the nodes that the agent knows. This needs no majority, but fails if the agent has not found its group.
     pub async fn members(&self) -> Result<Vec<Member>, Error> {
-        self.call(Awaited::Answer, |link| Box::pin(members::list(link))).await
+        self.call(Awaited::Answer, |link| Box::pin(link.repeat(members::list))).await
     }
 
     /// Acquires a lock if its job is due. Call this on every machine: one runs the job, and the next takes over if that fails.
@@ -281,8 +281,8 @@ impl Client {
     }
 }
 
-fn log(outage: &str) {
-    tracing::info!(target: LOG_TARGET, "{outage}");
+fn log(notice: Notice<'_>) {
+    tracing::info!(target: LOG_TARGET, "{}", notice.text);
 }
 
 fn millis(time: Duration) -> u64 {

@@ -57,11 +57,6 @@ pub struct Refused {
     pub is_busy: bool,
 }
 
-/// A temporary failure: the agent does not know who holds the lock, or has exited.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Unavailable(pub(crate) Explanation);
-
 impl Misconfigured {
     pub(crate) fn new(reason: impl Into<Explanation>) -> Self {
         Self(reason.into())
@@ -146,7 +141,6 @@ impl Explanation {
             _ if let Some(Unsupported(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Postponed(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Lost(inner)) = error.downcast_ref() => Some(inner),
-            _ if let Some(Unavailable(inner)) = error.downcast_ref() => Some(inner),
             _ if let Some(Refused { reason, .. }) = error.downcast_ref() => Some(reason),
             _ => error.downcast_ref(),
         }

@@ -74,14 +74,12 @@ impl LockChange {
         repetition: Repetition,
         call: impl Fn(Client) -> F,
     ) -> anyhow::Result<T> {
-        loop {
-            match self.attempt(link, &call).await {
-                Err(error) if repetition == Repetition::Harmless || !self.is_uncertain => {
-                    link.recover(error).await?;
-                }
-                answer => return answer,
-            }
-        }
+        link.repeat_with(self, async |change, link| {
+            let answer = change.attempt(link, &call).await;
+            link.is_final |= change.is_uncertain && repetition == Repetition::Harmful;
+            answer
+        })
+        .await
     }
 
     async fn attempt<T, F: Future<Output = Reply<T>>>(
@@ -89,7 +87,7 @@ impl LockChange {
         link: &mut Link,
         call: &impl Fn(Client) -> F,
     ) -> anyhow::Result<T> {
-        require_holds(&link.status_for_locks().await?, self.feature)?;
+        require_holds(&link.status_for_locks(v1::StatusRequest::default()).await?, self.feature)?;
 
         self.is_uncertain = true;
         let answer = limited_call(&link.agent, call(link.agent.calls.clone())).await?;

@@ -38,7 +38,15 @@ pub struct Link {
     /// The start of the current outage.
     lost_at: Option<Instant>,
     /// Tells the user about the start and the end of an outage.
-    notify: Box<dyn Fn(&str) + Send + Sync>,
+    notify: Box<dyn Fn(Notice<'_>) + Send + Sync>,
+}
+
+/// The start or the end of an outage.
+#[derive(Clone, Copy, Debug)]
+pub struct Notice<'a> {
+    pub text: &'a str,
+    /// The error that has started the outage. None at its end.
+    pub cause: Option<&'a anyhow::Error>,
 }
 
 impl Link {
@@ -46,7 +54,7 @@ impl Link {
     pub async fn open(
         connector: impl Into<Connector>,
         patience: Patience,
-        notify: impl Fn(&str) + Send + Sync + 'static,
+        notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let connector = connector.into();
         let link = if patience == Patience::Brief {
@@ -62,16 +70,16 @@ impl Link {
     pub(crate) async fn when_running(
         connector: Connector,
         patience: Patience,
-        notify: impl Fn(&str) + Send + Sync + 'static,
+        notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
         let agent = match connector.reach(patience).await {
-            Err(error) if error.is::<NoAgent>() => {
+            Err(error) if error.is::<NoAgent>() && patience.has_time() => {
                 // Only programs share connections.
                 let reason = Explanation::of(&error);
                 let reason =
                     if connector.is_shared() { reason.for_program } else { error.to_string() };
-                notify(&format!("waiting: {reason}"));
+                notify(Notice { text: &format!("waiting: {reason}"), cause: Some(&error) });
 
                 let deadline = patience.after_loss(*lost_at.insert(Instant::now()));
                 wait_for(&connector, patience, deadline, error).await?
@@ -87,7 +95,7 @@ impl Link {
         mut agent: Agent,
         connector: impl Into<Connector>,
         patience: Patience,
-        notify: impl Fn(&str) + Send + Sync + 'static,
+        notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> Self {
         agent.waits_until = patience.deadline();
         let notify = Box::new(notify);
@@ -109,28 +117,36 @@ impl Link {
     }
 
     /// Runs `work`, and runs it again on a new connection whenever the agent is lost or postpones it.
+    ///
+    /// With `AsyncFnMut`, the compiler could not prove that the future of a caller is `Send`.
     pub async fn repeat<T>(
         &mut self,
-        mut work: impl AsyncFnMut(&mut Self) -> anyhow::Result<T>,
+        work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
+    ) -> anyhow::Result<T> {
+        self.repeat_with(&mut (), async move |(), link| work(link).await).await
+    }
+
+    /// Like [`Self::repeat`], for work that keeps a state between its attempts.
+    pub async fn repeat_with<S, T>(
+        &mut self,
+        state: &mut S,
+        work: impl AsyncFnOnce(&mut S, &mut Self) -> anyhow::Result<T> + Clone,
     ) -> anyhow::Result<T> {
         loop {
-            match work(self).await {
-                Err(error) => self.recover(error).await?,
+            match work.clone()(state, self).await {
+                Err(error) if is_temporary(&error) && !self.is_final => {
+                    self.reconnect(error).await?;
+                }
                 ended => return ended,
             }
         }
     }
 
-    /// One step of [`Self::repeat`], for futures that have to be `Send`. Returns the error if another attempt makes no sense.
-    pub async fn recover(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
-        let is_temporary = error.is::<NoAgent>() || error.is::<Postponed>();
-        if is_temporary && !self.is_final { self.reconnect(error).await } else { Err(error) }
-    }
-
     /// Ends an outage, after a call has succeeded.
     pub fn confirm(&mut self) {
         if self.lost_at.take().is_some() {
-            (self.notify)(&format!("connected to the agent at {}", self.agent.address));
+            let text = format!("connected to the agent at {}", self.agent.address);
+            (self.notify)(Notice { text: &text, cause: None });
         }
     }
 
@@ -140,22 +156,30 @@ impl Link {
         Ok(self.check(answer)?.into_inner())
     }
 
-    /// Like [`Self::status`], and leaves a shared connection that a cancelled call could close with all its locks.
-    pub(crate) async fn status_for_locks(&mut self) -> anyhow::Result<v1::StatusResponse> {
-        let status = self.status().await?;
+    /// The status before a call. An observer does not wait for its member.
+    pub async fn local_status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+        self.greet(v1::StatusRequest { local: true }).await
+    }
+
+    /// The status before a call about a lock. Leaves a shared connection that a cancelled call could close with all its
+    /// locks.
+    pub(crate) async fn status_for_locks(
+        &mut self,
+        request: v1::StatusRequest,
+    ) -> anyhow::Result<v1::StatusResponse> {
+        let status = self.greet(request).await?;
         if self.connector.is_shared() && versions::limits_cancellations(&status) {
             self.connector = self.connector.target.clone().into();
             self.agent = self.connector.reach(self.patience).await?;
-            return self.status().await;
+            return self.greet(request).await;
         }
         Ok(status)
     }
 
-    /// The status before a call. An observer does not wait for its member, and a brief patience not for an agent
-    /// that is frozen from the start.
-    pub async fn local_status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+    /// Reads the status. A brief patience does not wait for an agent that is frozen from the start.
+    async fn greet(&mut self, request: v1::StatusRequest) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
-        let answer = self.agent.promptly(calls.status(v1::StatusRequest { local: true })).await;
+        let answer = self.agent.promptly(calls.status(request)).await;
 
         self.is_final |= answer.is_err() && self.patience == Patience::Brief && !self.has_answered;
         self.has_answered |= answer.is_ok();
@@ -216,15 +240,19 @@ impl Link {
             return Ok(());
         }
 
+        if !self.patience.has_time() {
+            return Err(cause);
+        }
         let lost_at = self.lost_at.unwrap_or_else(Instant::now);
         let deadline = self.patience.after_loss(lost_at);
 
         if self.lost_at.replace(lost_at).is_none() {
-            (self.notify)(&if cause.is::<Postponed>() {
+            let text = if cause.is::<Postponed>() {
                 format!("trying again: {cause}")
             } else {
                 format!("lost the agent at {}; waiting for it", self.agent.address)
-            });
+            };
+            (self.notify)(Notice { text: &text, cause: Some(&cause) });
         }
         self.agent = wait_for(&self.connector, self.patience, deadline, cause).await?;
         Ok(())
@@ -237,17 +265,24 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Tries to connect until the deadline, and then fails with `cause`.
+/// Whether the agent is away or not ready, so that a later attempt may succeed.
+pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
+    error.is::<NoAgent>() || error.is::<Postponed>()
+}
+
+/// Tries to connect until the deadline, and then fails with `cause`. If the agent has postponed a call and is gone
+/// since, its absence is the cause.
 async fn wait_for(
     connector: &Connector,
     patience: Patience,
     deadline: Option<Instant>,
-    cause: anyhow::Error,
+    mut cause: anyhow::Error,
 ) -> anyhow::Result<Agent> {
     let attempts = async {
         loop {
             sleep(RETRY_DELAY).await;
             match connector.reach(patience).await {
+                Err(error) if error.is::<NoAgent>() && cause.is::<Postponed>() => cause = error,
                 Err(error) if error.is::<NoAgent>() => {}
                 reached => return reached,
             }
@@ -262,7 +297,8 @@ async fn wait_for(
 
     tokio::select! {
         biased;
-        () = time_over => Err(cause),
-        reached = Box::pin(attempts) => reached,
+        () = time_over => {}
+        reached = Box::pin(attempts) => return reached,
     }
+    Err(cause)
 }

@@ -56,6 +56,10 @@ impl Patience {
         }
     }
 
+    pub(crate) fn has_time(self) -> bool {
+        self.deadline().is_none_or(|deadline| Instant::now() < deadline)
+    }
+
     /// When the client gives up an agent that it has lost at this time. None if it never does.
     pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
         match self {

@@ -18,12 +18,7 @@ pub type Found = (Vec<v1::Value>, Option<Reason>);
 
 /// Reads values. Fails if the agent has none, but cannot know that its group has none.
 pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
-    loop {
-        match attempt(link, request).await {
-            Err(error) => link.recover(error).await?,
-            found => return found,
-        }
-    }
+    link.repeat(async |link| attempt(link, request).await).await
 }
 
 async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {

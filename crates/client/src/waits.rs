@@ -95,7 +95,15 @@ impl Wait {
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
         let Some(limit) = limit else { return work.await };
+        self.finish_or_explain(limit, work).await.map_err(|cause| self.timed_out(limit, cause))?
+    }
 
+    /// Returns the result of `work`, or after the limit what it was waiting for, if the agent can tell.
+    pub async fn finish_or_explain<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Option<String>> {
         let mut cause = None;
         let find_cause = async {
             sleep(limit.saturating_sub(CAUSE_TIME.min(limit / 4))).await;
@@ -117,7 +125,7 @@ impl Wait {
             never = find_cause => match never {},
         };
 
-        ended.map_err(|_| self.timed_out(limit, cause))?
+        ended.map_err(|_| cause)
     }
 
     fn timed_out(&self, limit: Duration, cause: Option<String>) -> TimedOut {

@@ -150,16 +150,11 @@ impl Writer {
         listener: &impl Listener,
         payload: Bytes,
     ) -> anyhow::Result<Receipt> {
-        loop {
-            let attempt = async {
-                self.prepare(link).await?;
-                self.attempt(link, listener, payload.clone()).await
-            };
-            match attempt.await {
-                Err(error) => link.recover(error).await?,
-                sent => return sent,
-            }
-        }
+        link.repeat(async |link| {
+            self.prepare(link).await?;
+            self.attempt(link, listener, payload.clone()).await
+        })
+        .await
     }
 
     fn series(&self) -> MutexGuard<'_, Series> {

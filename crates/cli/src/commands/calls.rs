@@ -10,7 +10,7 @@ use crate::{
 };
 use roundelay_client::{
     connection::Agent,
-    link::{Link, Patience},
+    link::{Link, Notice, Patience},
     waits::{Awaited, Wait},
 };
 use roundelay_program::{Shutdown, log, output::Output};
@@ -77,6 +77,6 @@ pub(super) async fn open_link(
 ) -> anyhow::Result<Link> {
     let writers = output.log_writers();
     // An error means that nobody reads stderr.
-    let notify = move |text: &str| drop(writeln!(writers(), "{}", log::note(text)));
+    let notify = move |notice: Notice<'_>| drop(writeln!(writers(), "{}", log::note(notice.text)));
     Link::open(target.to_target(), patience, notify).await
 }

@@ -18,7 +18,7 @@ use roundelay_client::{
     explanation::Lost,
     holds::{self, LockChange, require_holds},
     link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
-    waits::Awaited,
+    waits::{Awaited, Wait},
 };
 use roundelay_program::{
     args::Format,
@@ -101,8 +101,10 @@ async fn detach(args: &Lock, reporter: Reporter) -> anyhow::Result<ExitCode> {
 
 async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let limit = args.timeout.map_or(RESTART_MAX, |limit| limit + ANSWER_MARGIN);
-    timeout(limit, renew(args, id, reporter)).await.map_err(|_| {
-        let reason = "the agent does not respond in time";
+    let wait = Wait::new(args.target.to_target(), Awaited::Change);
+
+    wait.finish_or_explain(limit, renew(args, id, reporter)).await.map_err(|cause| {
+        let reason = cause.unwrap_or("the agent does not respond in time".into());
         NoAgent(format!("cannot renew the lock {}: {reason}", args.name).into())
     })?
 }
@@ -111,7 +113,7 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
 async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let failure = || format!("cannot renew the lock {}", args.name);
     let patience = Patience::within(args.timeout);
-    let link = Link::open(args.target.to_target(), patience, move |text| reporter.waiting(text));
+    let link = Link::open(args.target.to_target(), patience, move |it| reporter.waiting(it.text));
     let mut link = link.await.with_context(failure)?;
     link.is_final = args.timeout.is_none();
 

@@ -223,7 +223,7 @@ impl<'a> Command<'a> {
         let Receive { name, state_dir, .. } = self.receive;
         let mut link = open_link(&self.call.client.target, self.patience, output).await?;
         let Some(name) = name else { return Ok((link, None)) };
-        let agent = link.repeat(async |link| link.status().await).await?.node;
+        let agent = link.repeat(Link::status).await?.node;
         // `members` has no named subscriptions.
         let subject = match self.source {
             Source::Rumors(args) => subscription(args).subject(),

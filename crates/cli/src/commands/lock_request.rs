@@ -20,19 +20,22 @@ use roundelay_program::{
     args::Format,
     output::{OtherGroup, describe_holders},
 };
-use std::{env, process::ExitCode};
+use std::{env, process::ExitCode, time::Duration};
 
 /// Printed if a nested command requests the same lock again.
 const SELF_DEADLOCK: &str = "the command that started this one holds the same lock";
 
 /// Tells the user why `roundelay lock` waits.
-pub(super) struct Explainer<'a> {
-    args: &'a Lock,
+pub(super) struct Explainer {
+    lock: String,
+    /// The time to live, if a short one deserves a warning.
+    ttl: Option<Duration>,
+    grace: Option<Duration>,
     reporter: Reporter,
 }
 
 /// The request that the flags ask for.
-pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request<Explainer<'_>>> {
+pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request<Explainer>> {
     let message = v1::LockRequest {
         lock: args.name.to_string(),
         wait_ms: args.try_only.then_some(0),
@@ -53,13 +56,18 @@ pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request
         has_answered: false,
         is_detached: args.detach,
     };
-    Ok(Request::new(args.target.to_target(), options, Explainer { args, reporter })?)
+    let explainer = Explainer {
+        lock: args.name.to_string(),
+        ttl: args.ttl.filter(|_| !args.detach && !args.job.quiet),
+        grace: args.grace,
+        reporter,
+    };
+    Ok(Request::new(args.target.to_target(), options, explainer)?)
 }
 
-impl Waiter for Explainer<'_> {
+impl Waiter for Explainer {
     fn on_status(&self, status: v1::StatusResponse) {
-        let ttl = self.args.ttl.filter(|_| !self.args.detach && !self.args.job.quiet);
-        if let Some(risk) = ttl.and_then(|ttl| short_ttl(ttl, self.args.grace, status.lease_ms)) {
+        if let Some(risk) = self.ttl.and_then(|ttl| short_ttl(ttl, self.grace, status.lease_ms)) {
             self.reporter.advise(&format!("warning: {risk}"));
         }
 
@@ -80,7 +88,7 @@ impl Waiter for Explainer<'_> {
 
         if let Some(reason) = obstacle(&status) {
             self.print_waiting(&format!(": {reason}"));
-        } else if is_enclosing_lock(self.args.name.as_str()) {
+        } else if is_enclosing_lock(&self.lock) {
             let details = format!(": {SELF_DEADLOCK}, so this may wait forever; lock only once");
             self.print_waiting(&details);
         } else if env::var_os(LOCK).is_none() && status.draining.is_some() {
@@ -92,7 +100,7 @@ impl Waiter for Explainer<'_> {
     }
 }
 
-impl Explainer<'_> {
+impl Explainer {
     /// Says why a working group does not grant the lock yet.
     async fn ordinary_reason(&self, agent: &Agent) -> Option<String> {
         if let Some(embargo) = embargo(&status(agent).await.ok()?) {
@@ -102,14 +110,14 @@ impl Explainer<'_> {
             return Some(holders);
         }
 
-        let request = v1::LocksRequest { lock: Some(self.args.name.to_string()), ..<_>::default() };
+        let request = v1::LocksRequest { lock: Some(self.lock.clone()), ..<_>::default() };
         let locks = ask(agent, agent.calls.clone().locks(request)).await.ok()?.locks;
         locks.first()?.lease_ms.map(lease_wait)
     }
 
     async fn holders(&self, agent: &Agent) -> Option<String> {
         let mut calls = agent.calls.clone();
-        let lock = self.args.name.to_string();
+        let lock = self.lock.clone();
         let mut holders = ask(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?;
         // One of them is this request.
         holders.waiting = holders.waiting.saturating_sub(1);
@@ -117,7 +125,7 @@ impl Explainer<'_> {
     }
 
     fn print_waiting(&self, details: &str) {
-        self.reporter.waiting(&format!("waiting for the lock {}{details}", self.args.name));
+        self.reporter.waiting(&format!("waiting for the lock {}{details}", self.lock));
     }
 }
 

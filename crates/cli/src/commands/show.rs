@@ -43,11 +43,11 @@ pub(super) async fn show(
         let mut printer = Printer { scope, read, output, shown: None, warning: Warning::default() };
         if *watch {
             output.stop_when_closed();
-            return link.repeat(async |link| printer.watch(link).await).await;
+            return link.repeat_with(&mut printer, Printer::watch).await;
         }
 
         link.is_final = call.timeout.is_none();
-        link.repeat(async |link| printer.print_once(link).await).await
+        link.repeat_with(&mut printer, Printer::print_once).await
     })
     .await
 }

@@ -186,12 +186,7 @@ pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec
 }
 
 async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
-    loop {
-        match attempt(link, name).await {
-            Err(error) => link.recover(error).await?,
-            jobs => return jobs,
-        }
-    }
+    link.repeat(async |link| attempt(link, name).await).await
 }
 
 async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {

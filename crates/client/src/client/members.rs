@@ -57,15 +57,6 @@ pub enum MemberState {
 }
 
 pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Member>> {
-    loop {
-        match attempt(link).await {
-            Err(error) => link.recover(error).await?,
-            members => return members,
-        }
-    }
-}
-
-async fn attempt(link: &mut Link) -> anyhow::Result<Vec<Member>> {
     // The list is most useful when the majority is missing, so any group will do.
     let lacks_group = |status: &v1::StatusResponse| status.view == 0 || status.provisional;
     let mut status = link.status().await?;

@@ -12,7 +12,7 @@ use crate::{
     },
     connection::{Agent, NoAgent},
     connector::Connector,
-    link::Patience,
+    link::{Link, Patience},
     presence::Presence,
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -247,14 +247,19 @@ impl LockCall {
         let connector = self.connector.clone();
         let connecting = async move {
             sleep(RESUME_DELAY).await;
-            let (agent, status) = greet(&connector, Patience::Brief, false).await?;
+
+            // The link only replaces a shared connection that has ended. Any other failure leads back here.
+            let no_wait = Patience::within(Some(Duration::ZERO));
+            let mut link = Link::when_running(connector, no_wait, |_| {}).await?;
+            let status = link.repeat(greet).await?;
+
             // An earlier version would take the request for a new one.
             anyhow::ensure!(
                 !versions::lacks_holds(&status),
                 "{} runs a version without holds",
                 status.node
             );
-            Ok(agent)
+            Ok(Agent { waits_until: None, ..link.agent })
         };
         self.state = State::Connecting(connecting.boxed());
     }

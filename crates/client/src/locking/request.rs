@@ -16,8 +16,9 @@ use crate::{
     calls::{CHECK_DELAY, long_call, status},
     connection::{Agent, Misconfigured, NoAgent},
     connector::Connector,
-    explanation::{Explanation, Unavailable},
-    link::{ANSWER_MARGIN, Patience, RETRY_DELAY},
+    explanation::{Explanation, Postponed},
+    link::{ANSWER_MARGIN, Link, Notice, Patience, is_temporary},
+    waits::{Awaited, Wait},
 };
 use roundelay::{
     LockName,
@@ -27,10 +28,13 @@ use roundelay::{
 use std::{
     future::pending,
     mem,
-    sync::atomic::{AtomicBool, AtomicU32, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
     time::Duration,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
 /// The reason why a call does not run its job.
@@ -57,7 +61,7 @@ pub struct Options {
 }
 
 /// Learns why a request takes time.
-pub trait Waiter {
+pub trait Waiter: Send + Sync + 'static {
     /// Gets the first status of the agent.
     fn on_status(&self, _: v1::StatusResponse) {}
 
@@ -76,7 +80,7 @@ impl Waiter for () {}
 pub struct Request<W> {
     connector: Connector,
     options: Options,
-    waiter: W,
+    waiter: Arc<W>,
     /// The time of the call, on the boot clock.
     called: Duration,
     job: Option<JobCall>,
@@ -105,12 +109,13 @@ impl<W: Waiter> Request<W> {
         let wait = message.wait_ms.map(Duration::from_millis);
         let limit = [wait, options.timeout, job_limit].into_iter().flatten().min();
 
-        let is_patient = options.is_patient || options.timeout.is_some_and(|it| !it.is_zero());
+        let is_patient =
+            options.is_patient || options.timeout.is_some() || wait == Some(Duration::ZERO);
         let patience = if is_patient { Patience::within(limit) } else { Patience::Brief };
         Ok(Self {
             connector: connector.into(),
             options,
-            waiter,
+            waiter: Arc::new(waiter),
             called: boot::now(),
             job,
             limit,
@@ -143,10 +148,11 @@ impl<W: Waiter> Request<W> {
         let Some(limit) = self.options.timeout else { return work.await };
         let left = limit.saturating_sub(self.waited()).saturating_add(ANSWER_MARGIN);
 
-        timeout(left, work).await.map_err(|_| {
+        let wait = Wait::new(self.connector.clone(), Awaited::Change);
+        wait.finish_or_explain(left, work).await.map_err(|cause| {
             let reason =
-                "the agent does not respond, or cannot tell in time whether the lock is free";
-            self.give_up(&NoAgent(reason.into()).into())
+                cause.unwrap_or("the agent cannot tell in time whether the lock is free".into());
+            self.give_up(NoAgent(reason.into()).into())
         })?
     }
 
@@ -155,72 +161,74 @@ impl<W: Waiter> Request<W> {
     where
         F: Future<Output = anyhow::Result<T>>,
     {
-        let mut absent_since: Option<Instant> = None;
-        let mut has_connected = false;
+        let mut link = self.open().await?;
 
-        loop {
-            let asked = Instant::now();
-            let awaits_agent = absent_since.is_some()
-                || self.options.has_answered
-                || self.patience != Patience::Brief;
-
-            let error = match self.connect().await {
-                Ok((agent, status)) => {
-                    if !mem::replace(&mut has_connected, true) {
-                        self.waiter.on_status(status);
-                    }
-
-                    // The time limit ends with the grant.
-                    let attempt = attempt(Agent { waits_until: None, ..agent.clone() });
-                    match self.watch(&agent, attempt).await {
-                        Err(error) if error.is::<Unavailable>() => error,
-                        answered => return answered,
-                    }
-                }
-                Err(error) if awaits_agent && error.is::<NoAgent>() => error,
-                Err(error) => return Err(error),
-            };
-
-            // The agent has accepted the request in between, so this is a new absence.
-            absent_since =
-                absent_since.filter(|_| error.is::<NoAgent>() || asked.elapsed() < CHECK_DELAY);
-            let deadline = absent_since.and_then(|since| self.patience.after_loss(since));
-            if self.wait_ms() == Some(0) || deadline.is_some_and(|it| it <= Instant::now()) {
-                return Err(self.give_up(&error));
+        let ended = link.repeat(async |link| {
+            let status = self.check_agent(link).await?;
+            if self.attempts.load(Ordering::Relaxed) == 0 {
+                self.waiter.on_status(status);
             }
 
-            if absent_since.is_none() {
-                absent_since = Some(Instant::now());
-                self.waiter.on_outage(&error);
+            // The time limit ends with the grant.
+            let attempt = attempt(Agent { waits_until: None, ..link.agent.clone() });
+            self.watch(link, attempt).await
+        });
+        ended.await.map_err(|error| self.give_up(error))
+    }
+
+    async fn open(&self) -> anyhow::Result<Link> {
+        let waiter = Arc::clone(&self.waiter);
+        let notify = move |notice: Notice<'_>| {
+            if let Some(cause) = notice.cause {
+                waiter.on_outage(cause);
             }
-            sleep(RETRY_DELAY).await;
+        };
+
+        let connector = self.connector.clone();
+        let waits = self.patience != Patience::Brief && self.patience.has_time();
+        if waits || self.options.has_answered {
+            let link = Link::when_running(connector, self.patience, notify).await;
+            link.map_err(|error| self.give_up(error))
+        } else {
+            Link::open(connector, self.patience, notify).await
         }
     }
 
     /// Waits for an attempt, unless the agent stays frozen.
     async fn watch<T>(
         &self,
-        agent: &Agent,
+        link: &mut Link,
         attempt: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
+        let asked = Instant::now();
         let explain = async {
             sleep(CHECK_DELAY).await;
-            self.waiter.on_delay(agent).await;
+            self.waiter.on_delay(&link.agent).await;
             pending().await
         };
-
-        tokio::select! {
+        let answer = tokio::select! {
             biased;
-            answer = long_call(agent, attempt) => answer.map_err(|it| self.give_up(&it.into()))?,
+            answer = long_call(&link.agent, attempt) => answer,
             never = explain => never,
+        };
+
+        // The agent has accepted the request in between, so a failure begins a new outage.
+        if asked.elapsed() >= CHECK_DELAY {
+            link.confirm();
         }
+        link.is_final |= answer.is_err() || self.wait_ms() == Some(0);
+        answer?
     }
 
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
-    fn give_up(&self, error: &anyhow::Error) -> anyhow::Error {
+    fn give_up(&self, error: anyhow::Error) -> anyhow::Error {
+        if !is_temporary(&error) {
+            return error;
+        }
+
         let was_sent = self.attempts.load(Ordering::Relaxed) > 0;
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
-        let reason = self.failure(Explanation::of(error));
+        let reason = self.failure(Explanation::of(&error));
 
         let reason = if !self.options.is_detached {
             reason.then_for_command("; the command was not run")
@@ -244,22 +252,25 @@ impl<W: Waiter> Request<W> {
         Ok((agent, hold.into_inner()))
     }
 
-    /// Connects to the agent, and checks that it knows all flags. After a grant, a refusal would
-    /// leave a job with a run that never happened.
-    async fn connect(&self) -> anyhow::Result<(Agent, v1::StatusResponse)> {
+    /// Checks that the agent knows all flags. After a grant, a refusal would leave a job with a run that never happened.
+    async fn check_agent(&self, link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
         let Options { message, is_detached, .. } = &self.options;
-        let (agent, status) = greet(&self.connector, self.patience, *is_detached).await?;
+        let status = if *is_detached {
+            link.status_for_locks(v1::StatusRequest::default()).await?
+        } else {
+            greet(link).await?
+        };
 
         if message.grace_ms > 0 && versions::lacks_grace(&status) {
-            return Err(self.too_old(&agent, unknown(Explanation::option("grace"))).await);
+            return Err(self.too_old(&link.agent, unknown(Explanation::option("grace"))).await);
         }
 
         let option = match message {
-            _ if !versions::lacks_holds(&status) => return Ok((agent, status)),
+            _ if !versions::lacks_holds(&status) => return Ok(status),
             _ if *is_detached => Explanation::either("--detach", "detached locks"),
             _ if message.ttl_ms > 0 => Explanation::option("ttl"),
             _ if !message.note.is_empty() => Explanation::option("note"),
-            _ => return Ok((agent, status)),
+            _ => return Ok(status),
         };
         Err(self.needs_upgrade(&status.node, unknown(option)))
     }
@@ -289,7 +300,7 @@ impl<W: Waiter> Request<W> {
                 Some(Kind::Due(job)) => due = Some(self.complete_due(job)),
                 Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
                 // The command has not started, so the request can be repeated.
-                Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason.into()).into()),
+                Some(Kind::Lost(lost)) => return Err(Postponed(lost.reason.into()).into()),
                 Some(Kind::Waiting(_)) | None => {}
             }
 
@@ -372,7 +383,7 @@ impl<W: Waiter> Request<W> {
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
-            Failure::RefusedForNow | Failure::Unknown(_) => Unavailable(status.into()).into(),
+            Failure::RefusedForNow | Failure::Unknown(_) => Postponed(status.into()).into(),
             // Waiting would not help.
             Failure::Refused(Code::FailedPrecondition) => {
                 Misconfigured(self.failure(status.into())).into()
@@ -427,5 +438,5 @@ fn unknown(option: Explanation) -> Explanation {
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(agent.stopped().0).into()
+    Postponed(agent.stopped().0).into()
 }

@@ -93,10 +93,7 @@ impl<I: From<Item>> Source<I> {
 
     /// Reads until the end, also across restarts of the agent.
     pub async fn read(mut self, mut link: Link) -> anyhow::Result<()> {
-        while let Err(error) = self.attempt(&mut link).await {
-            link.recover(error).await?;
-        }
-        Ok(())
+        link.repeat_with(&mut self, Self::attempt).await
     }
 
     /// Reads until the end, or until the connection fails.

@@ -78,10 +78,7 @@ pub async fn read<I: From<Item>>(
     }
     source.doubt.wants_earlier = source.options.start.is_some() || source.options.once;
 
-    while let Err(error) = source.attempt(&mut link).await {
-        link.recover(error).await?;
-    }
-    Ok(())
+    link.repeat_with(&mut source, Source::attempt).await
 }
 
 struct Source<I> {

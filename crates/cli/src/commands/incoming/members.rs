@@ -17,11 +17,10 @@ use tokio::{sync::mpsc, time::sleep};
 type Known = BTreeMap<String, MemberLine>;
 
 pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
-    let mut known = Known::new();
-    link.repeat(async |link| {
+    link.repeat_with(&mut Known::new(), async |known, link| {
         loop {
             if let Some(members) = member_list(link).await? {
-                let items: Vec<_> = changes(&mut known, members).map(Item::Member).collect();
+                let items: Vec<_> = changes(known, members).map(Item::Member).collect();
                 if !items.is_empty() {
                     batches.send(Batch { items, blocks: Vec::new(), position: None }).await?;
                 }

@@ -185,13 +185,7 @@ impl Setup {
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
-        let mut shared = self.client.link().await?;
-        let agent = loop {
-            match shared.local_status().await {
-                Ok(status) => break status.node,
-                Err(error) => shared.recover(error).await?,
-            }
-        };
+        let agent = self.client.link().await?.repeat(Link::local_status).await?.node;
 
         let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
         let link = Link::open(self.client.calls.target.clone(), patience, log).await?;
