@@ -262,7 +262,7 @@ EARLIER_SOURCE = $(BENCH_DIR)/$(lastword $(BEFORE))
 EARLIER ?= $(EARLIER_SOURCE)/target/release/roundelay
 
 bench: $(if $(EARLIER),$(EARLIER_SOURCE) $(EARLIER))
-bench: python-env                    ## the table of docs/performance.md; ARGS=--help lists the options
+bench: python-env                    ## the tables and the plot of docs/performance.md; ARGS=--help lists the options
 	$(if $(PROGRAM),,$(CARGO) build --release --locked)
 	$(CARGO) build --release --locked --package roundelay-probes --example probes --target-dir '$(BENCH_DIR)'
 	@PYTHONPATH=python/src $(PYTHON) -m bench --program '$(or $(PROGRAM),$(TARGET_DIR)/release/roundelay)' \

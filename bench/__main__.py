@@ -1,4 +1,4 @@
-"""Measures Roundelay beside an earlier release and the installed peers, and prints Markdown tables."""
+"""Measures Roundelay beside an earlier release and the installed peers, and prints a Markdown table."""
 
 import argparse
 import os
@@ -12,8 +12,8 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from . import catalog, rounds
-from .table import Tables
+from . import catalog, plot, rounds, table
+from .results import Results
 from .trial import Setup
 from .workloads import ROOT
 
@@ -36,21 +36,32 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    tables = Tables(args.results, _machine(args.scale), versions)
+    results = Results(args.results, _machine(args.scale), versions[rounds.CURRENT])
     began = time.monotonic()
-    has_failed = False
+    measured = {}
     for name in [name for word in args.names for name in SELECTIONS[word]] or catalog.ALL:
         print(f"{time.monotonic() - began:4.0f} s  {name}", file=sys.stderr)
         benchmark = catalog.ALL[name]
         result = rounds.run(benchmark, args.rounds or benchmark.rounds, current, earlier)
+        result.versions |= versions
 
-        has_failed |= bool(result.failed)
-        tables.add(name, result)
+        measured[name] = result
+        results.add(name, result)
         if args.write:
-            tables.write_into(args.write)
+            _write(args.write, name, results)
 
-    print(tables.markdown(), end="")
-    return int(has_failed)
+    print(f"Measured on {results.machine}.\n\n{table.detailed(measured, versions)}", end="")
+    return int(any(result.failed for result in measured.values()))
+
+
+def _write(page: Path, name: str, results: Results) -> None:
+    """Replaces the table and the plot that show a benchmark."""
+    for title, benchmarks in catalog.TABLES.items():
+        if name in benchmarks:
+            table.write(page, title, results)
+
+    if name in catalog.COMPARISON:
+        plot.write(page.parent / "images/comparison.svg", results)
 
 
 def _parse() -> argparse.Namespace:
@@ -61,7 +72,7 @@ def _parse() -> argparse.Namespace:
     add("--probes", type=_existing, required=True, help="the program of crates/probes")
     add("--earlier", type=_existing, nargs=2, metavar=("PROGRAM", "CLIENT"), help="an earlier release")
     add("--results", type=Path, required=True, help="the file that keeps the results between runs")
-    add("--write", type=_existing, metavar="PAGE", help="replace the measured tables in this page")
+    add("--write", type=_existing, metavar="PAGE", help="replace the tables and the plot of this page")
     add("--rounds", type=int, help="the number of rounds, instead of that of each benchmark")
     add("--scale", type=float, default=1, help="multiply the sizes by this, to try the benchmarks out")
     args = parser.parse_args()

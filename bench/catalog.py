@@ -1,12 +1,13 @@
 """The benchmarks, in the order of the tables."""
 
+import statistics
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
 from . import commands, corosync, nats, peers, readers, workloads
-from .servers import Consul, Etcd, Roundelay, Service
+from .servers import Consul, Etcd, FastEtcd, FastRoundelay, Roundelay, Service
 from .trial import Figures, Trial
 
 #: Returns a figure for each row, or one that all rows are compared with.
@@ -17,6 +18,8 @@ class Row(NamedTuple):
     figure: str
     text: str
     unit: str
+    #: Makes one figure of all rounds.
+    summary: Callable[[list[float]], float] = statistics.median
 
 
 @dataclass(frozen=True)
@@ -27,6 +30,8 @@ class Benchmark:
     rounds: int = 5
     #: Seconds after which a trial counts as failed.
     limit: int = 120
+    #: The plot states this above the bars: what the peers store, or how else they differ.
+    difference: str = ""
 
 
 def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) -> Benchmark:
@@ -37,6 +42,8 @@ def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) 
             "the mesh": partial(peers.mesh, nodes=nodes, window=window, count=count),
             "corosync": partial(corosync.order, nodes=nodes, window=window, count=corosync_count),
         },
+        difference="The mesh is bare TCP, and handles no failure. "
+        "corosync can deliver before a majority has a message.",
     )
 
 
@@ -53,16 +60,25 @@ def _lock(nodes: int) -> Benchmark:
     )
 
 
-def _pipe(command: str, measure: Callable[[Trial], Figures], others: dict[str, Measure]) -> Benchmark:
-    return Benchmark(measure, [Row("s", f"100,000 lines through {command}", "s")], others, rounds=3)
+def _pipe(
+    command: str, measure: Callable[[Trial], Figures], others: dict[str, Measure], difference: str
+) -> Benchmark:
+    row = Row("s", f"100,000 lines through {command}", "s")
+    return Benchmark(measure, [row], others, rounds=3, difference=difference)
 
 
-def _services(measure: Callable[[Trial, type[Service]], Figures], rows: list[Row], rounds: int) -> Benchmark:
+def _failover(text: str, own: type[Service], others: dict[str, type[Service]], difference: str) -> Benchmark:
     return Benchmark(
-        lambda trial: measure(trial, Roundelay),
-        rows,
-        {"etcd": lambda trial: measure(trial, Etcd), "Consul": lambda trial: measure(trial, Consul)},
-        rounds,
+        partial(commands.failover, kind=own),
+        [
+            Row("s", text, "s"),
+            Row("s", "its worst time", "s", max),
+            Row("displaced", "healthy holders that lose their lock meanwhile", "%", statistics.fmean),
+        ],
+        {name: partial(commands.failover, kind=kind) for name, kind in others.items()},
+        # Each of the three machines is lost equally often.
+        rounds=12,
+        difference=difference,
     )
 
 
@@ -85,31 +101,55 @@ def _values(count: int) -> Benchmark:
 
 
 COMPARISON = {
-    "servers": _services(
-        commands.costs,
+    "servers": Benchmark(
+        partial(commands.costs, kind=Roundelay),
         [
             Row("lock", "run `true` under a lock", "ms"),
-            Row("contended", "the same while three clients compete, per command", "ms"),
+            Row("contended", "the same while three clients compete", "ms"),
             Row("set", "write a value", "ms"),
             Row("get", "read a value", "ms"),
-            Row("start_s", "three servers start, until each has granted a lock", "s"),
+            Row("start_s", "three servers start, until each grants a lock", "s"),
             Row("ms_per_s", "processor time of three idle servers", "ms/s"),
             Row("mb", "memory of the largest one", "MB"),
         ],
+        {"etcd": partial(commands.costs, kind=Etcd), "Consul": partial(commands.costs, kind=Consul)},
         rounds=3,
+        difference="etcd and Consul store each lock and value on the disks of a majority, "
+        "and read from their leader. "
+        "Roundelay does not store a short lock, waits for one disk to write, and reads its local copy.",
     ),
-    "failover": _services(commands.failover, [Row("s", "failover after a power loss", "s")], rounds=1),
+    "failover": _failover(
+        "failover after a power loss",
+        Roundelay,
+        {"etcd": Etcd, "Consul": Consul},
+        "With default settings. All three store a lasting lock on disk.",
+    ),
+    "failover-fast": _failover(
+        "failover with the shortest settings",
+        FastRoundelay,
+        {"etcd": FastEtcd},
+        "With `--lease 1s` for Roundelay, and `--ttl 2` for etcd. Both locks live for 2 s.",
+    ),
     "send": _pipe(
         "`send`",
         workloads.send,
         {"JetStream": partial(nats.jetstream, storage="memory"), "Redis": peers.redis_pipe},
+        "JetStream keeps all messages in the memory of three servers, and Redis in that of one. "
+        "Roundelay keeps the last 10,000.",
     ),
     "send-durable": _pipe(
-        "`send`, to agents with `--durable`",
+        "`send`, with `--durable`",
         workloads.send_durable,
         {"JetStream": partial(nats.jetstream, storage="file")},
+        "JetStream keeps all messages in files, but does not sync each write. "
+        "Roundelay syncs, and keeps the last 10,000.",
     ),
-    "publish": _pipe("`publish`", workloads.publish, {"NATS": nats.publish, "Redis": peers.redis_pipe}),
+    "publish": _pipe(
+        "`publish`",
+        workloads.publish,
+        {"NATS": nats.publish, "Redis": peers.redis_pipe},
+        "NATS stores nothing, and Redis keeps all messages on one server. Each agent keeps the last 128 MiB.",
+    ),
     "stored": Benchmark(
         workloads.stored_lines,
         [Row("bytes", "memory of an agent per published line of 10 bytes", "bytes")],

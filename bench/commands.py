@@ -1,15 +1,19 @@
 """The measurements that are the same for Roundelay, etcd and Consul."""
 
+import random
 import time
 
 from .servers import Service
 from .timing import command_ms, meter
-from .trial import Figures, Server, Trial, installed, verify
+from .trial import Figures, Process, Server, Trial, installed, verify
 
 REPEATS = 20
 CONTENDED_REPEATS = 10
 #: Runs its further arguments `$0` times.
 REPEAT = 'n=$0; while [ "$n" -gt 0 ]; do "$@"; n=$((n - 1)); done'
+#: Runs its arguments until they succeed. A waiting command of a peer can fail during an election.
+RETRY = 'until "$@"; do sleep 0.1; done'
+HOLD = ("sh", "-c", "echo held; exec sleep 300")
 VALUE = "the value"
 
 
@@ -20,7 +24,7 @@ def costs(trial: Trial, kind: type[Service]) -> Figures:
     began = time.perf_counter()
     servers = service.start()
     for server in servers:
-        trial.run(*service.lock(server, "true"))
+        trial.run(*service.lock(server, "x", "true"))
     start_s = time.perf_counter() - began
 
     trial.pause(2)
@@ -31,7 +35,7 @@ def costs(trial: Trial, kind: type[Service]) -> Figures:
         "start_s": start_s,
         "ms_per_s": 1e3 * used / elapsed,
         "mb": megabytes,
-        "lock": command_ms(trial, *service.lock(servers[1], "true"), count=REPEATS),
+        "lock": command_ms(trial, *service.lock(servers[1], "x", "true"), count=REPEATS),
         "set": command_ms(trial, *service.set(servers[1], VALUE), count=REPEATS),
         "contended": _contended_ms(trial, service, servers),
         "get": command_ms(trial, *service.get(servers[2]), count=REPEATS),
@@ -41,26 +45,45 @@ def costs(trial: Trial, kind: type[Service]) -> Figures:
 
 
 def failover(trial: Trial, kind: type[Service]) -> Figures:
-    """Freezes the holder of a lock and its server. As in a power loss, they close no connection."""
-    service = kind(trial)
-    _, survivor, lost = service.start()
+    """Freezes the holder of a lock and its server. As in a power loss, they close no connection.
 
-    holder = trial.start(*service.lock(lost, "sh", "-c", "echo held; exec sleep 300"))
-    holder.wait_until(lambda: "held" in holder.output())
-    waiter = trial.start(*service.lock(survivor, "sh", "-c", "echo held"))
-    trial.pause(3)
+    Short timers are only worth having if they spare healthy holders, so another server has one.
+    """
+    service = kind(trial)
+    servers = service.start()
+    lost = servers.pop(trial.draw.turn % len(servers))
+    healthy, waiting = random.sample(servers, 2)
+
+    holder, waiter = _compete(trial, service, "x", lost, waiting)
+    bystander, rival = _compete(trial, service, "y", healthy, waiting)
+    trial.pause(3 + trial.draw.phase * service.CYCLE)
 
     holder.check_running()
-    verify("held" not in waiter.output(), "two commands have had the lock at once")
+    bystander.check_running()
+    verify(not _has_held(waiter) and not _has_held(rival), "two commands have had a lock at once")
     lost.process.freeze()
     holder.freeze()
 
     began = time.perf_counter()
-    waiter.finish()
+    waiter.wait_until(lambda: _has_held(waiter))
     seconds = time.perf_counter() - began
 
-    verify("held" in waiter.output(), "the waiting command has not run")
-    return {"s": seconds}
+    # If the other lock expires, it does so at about the same time.
+    trial.pause(1)
+    return {"s": seconds, "displaced": 100 * _has_held(rival)}
+
+
+def _compete(
+    trial: Trial, service: Service, name: str, first: Server, second: Server
+) -> tuple[Process, Process]:
+    """Returns a command that holds a lock, and one that waits for it."""
+    holder = trial.start(*service.lock(first, name, *HOLD))
+    holder.wait_until(lambda: _has_held(holder))
+    return holder, trial.start("sh", "-c", RETRY, "sh", *service.lock(second, name, *HOLD))
+
+
+def _has_held(command: Process) -> bool:
+    return "held" in command.output()
 
 
 def _contended_ms(trial: Trial, service: Service, servers: list[Server]) -> float:
@@ -68,7 +91,7 @@ def _contended_ms(trial: Trial, service: Service, servers: list[Server]) -> floa
     repeat = [installed("sh"), "-ec", REPEAT, count]
 
     began = time.perf_counter()
-    loops = [trial.start(*repeat, *service.lock(server, "true")) for server in servers]
+    loops = [trial.start(*repeat, *service.lock(server, "x", "true")) for server in servers]
     for loop in loops:
         loop.finish()
     return 1e3 * (time.perf_counter() - began) / (count * len(servers))

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from .trial import Missing, Process, Trial, installed, verify
+from .trial import Missing, Process, Trial, verify
 
 CONFIG = """
 totem {{
@@ -48,7 +48,7 @@ exec corosync -f -c /run/corosync.conf
 
 def order(trial: Trial, nodes: int, count: int, window: int) -> float:
     """Returns the messages per second at the slowest member."""
-    installed("corosync")
+    trial.peer("corosync", "-v")
     if os.geteuid() != 0 or not Path("/usr/include/corosync/cpg.h").exists():
         raise Missing("it needs root, and the headers of libcpg")
 

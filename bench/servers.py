@@ -1,4 +1,4 @@
-"""Three servers of Roundelay, etcd or Consul on loopback, with data directories and default timing."""
+"""Three servers of Roundelay, etcd or Consul on loopback, with data directories."""
 
 import json
 import time
@@ -18,15 +18,18 @@ HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 class Service(ABC):
     """Starts the servers, and builds the commands for them."""
 
+    #: The seconds from one renewal of a held lock to the next.
+    CYCLE: float
+
     def __init__(self, trial: Trial) -> None:
         self._trial = trial
 
     @abstractmethod
     def start(self) -> list[Server]:
-        """Returns the servers when they are ready. A leader comes first, so that all rounds are alike."""
+        """Returns the servers when they are ready. A leader comes first."""
 
     @abstractmethod
-    def lock(self, server: Server, *command: object) -> list[object]: ...
+    def lock(self, server: Server, name: str, *command: object) -> list[object]: ...
 
     @abstractmethod
     def set(self, server: Server, value: str) -> list[object]: ...
@@ -36,11 +39,14 @@ class Service(ABC):
 
 
 class Roundelay(Service):
-    def start(self) -> list[Server]:
-        return list(Group(self._trial, len(HOSTS)).agents)
+    CYCLE = 1.25
+    AGENT_FLAGS: tuple[str, ...] = ()
 
-    def lock(self, server: Server, *command: object) -> list[object]:
-        return [self._trial.setup.program, "lock", "--agent", server.address, "x", "--", *command]
+    def start(self) -> list[Server]:
+        return list(Group(self._trial, len(HOSTS), *self.AGENT_FLAGS).agents)
+
+    def lock(self, server: Server, name: str, *command: object) -> list[object]:
+        return [self._trial.setup.program, "lock", "--agent", server.address, name, "--", *command]
 
     def set(self, server: Server, value: str) -> list[object]:
         return [self._trial.setup.program, "set", "--agent", server.address, "k", value]
@@ -49,7 +55,18 @@ class Roundelay(Service):
         return [self._trial.setup.program, "get", "--agent", server.address, "k"]
 
 
+class FastRoundelay(Roundelay):
+    """Has the shortest lease, which makes the time to live 2 s."""
+
+    CYCLE = 0.25
+    AGENT_FLAGS = ("--lease", "1s")
+
+
 class Etcd(Service):
+    #: The client renews at its first tick of 0.5 s after a third of the time to live.
+    CYCLE = 3.5
+    LOCK_FLAGS: tuple[str, ...] = ()
+
     def __init__(self, trial: Trial) -> None:
         super().__init__(trial)
         self._client = installed("etcdctl")
@@ -60,8 +77,8 @@ class Etcd(Service):
         servers = [self._start_server(host, urls) for host in HOSTS]
         return _leader_first(servers, lambda it: "\netcd_server_is_leader 1" in _fetch(it, "/metrics"))
 
-    def lock(self, server: Server, *command: object) -> list[object]:
-        return [self._client, "--endpoints", server.address, "lock", "x", "--", *command]
+    def lock(self, server: Server, name: str, *command: object) -> list[object]:
+        return [self._client, "--endpoints", server.address, "lock", *self.LOCK_FLAGS, name, "--", *command]
 
     def set(self, server: Server, value: str) -> list[object]:
         return [self._client, "--endpoints", server.address, "put", "k", value]
@@ -83,7 +100,16 @@ class Etcd(Service):
         return Server(address, self._trial.start(self._program, *flags))
 
 
+class FastEtcd(Etcd):
+    """Has the shortest time to live that etcd grants at its default election timeout."""
+
+    CYCLE = 1
+    LOCK_FLAGS = ("--ttl", "2")
+
+
 class Consul(Service):
+    CYCLE = 7.5
+
     def __init__(self, trial: Trial) -> None:
         super().__init__(trial)
         self._program = trial.peer("consul")
@@ -97,9 +123,9 @@ class Consul(Service):
             server.process.wait_until(partial(self._sees_all_healthy, server))
         return _leader_first(servers, lambda it: '"leader":"true"' in _fetch(it, "/v1/agent/self"))
 
-    def lock(self, server: Server, *command: object) -> list[object]:
+    def lock(self, server: Server, name: str, *command: object) -> list[object]:
         flags = ["-shell=false", "-child-exit-code"]
-        return [self._program, "lock", "-http-addr", server.address, *flags, "x", *command]
+        return [self._program, "lock", "-http-addr", server.address, *flags, name, *command]
 
     def set(self, server: Server, value: str) -> list[object]:
         return [self._program, "kv", "put", "-http-addr", server.address, "k", value]

@@ -1,100 +1,68 @@
-"""Keeps the results of several runs, and writes them as Markdown tables."""
+"""Markdown tables: a detailed one for the terminal, and short ones for the manual."""
 
-import json
-import statistics
-from dataclasses import asdict
+from itertools import zip_longest
 from pathlib import Path
 
 from .catalog import ALL, TABLES, Row
-from .rounds import CURRENT, EARLIER, Result
+from .results import Results, advantage, figure, rounded, series, verdict
+from .rounds import CURRENT, Result
 
 BEGIN = "<!-- `make bench` writes the {}. -->\n"
 END = "<!-- End of the {}. -->\n"
 
 
-class Tables:
-    def __init__(self, file: Path, machine: str, versions: dict[str, str]) -> None:
-        """Continues the tables that a file has for this machine and these versions."""
-        self._file = file
-        self._machine = machine
-        self._versions = versions
+def detailed(results: dict[str, Result], versions: dict[str, str]) -> str:
+    """Has a column for each version of Roundelay, and the range of the rounds."""
+    lines = []
+    for name, result in results.items():
+        rounds = max(map(len, result.rounds.values()), default=0)
+        for index, row in enumerate(ALL[name].rows):
+            own = [_with_verdicts(result, row, version) for version in versions]
+            peers = "<br>".join(f"{result.label(it)}: {_with_range(result, row, it)}" for it in result.peers)
+            lines.append(["" if index else f"`{name}`", row.text, *own, peers, str(rounds)])
 
-        self._stored = json.loads(file.read_text()) if file.exists() else {}
-        self._results = self._stored.setdefault("; ".join([machine, *versions.values()]), {})
-        self._added: set[str] = set()
-
-    def add(self, name: str, result: Result) -> None:
-        self._added.add(name)
-        self._results[name] = asdict(result)
-        self._file.parent.mkdir(parents=True, exist_ok=True)
-        self._file.write_text(json.dumps(self._stored, indent=1))
-
-    def markdown(self) -> str:
-        return "\n".join(self._markdown(title) for title in self._changed())
-
-    def write_into(self, page: Path) -> None:
-        """Replaces the tables that this run has added to."""
-        for title in self._changed():
-            begin = BEGIN.format(title)
-            end = END.format(title)
-
-            above, rest = page.read_text().split(begin)
-            _, below = rest.split(end)
-            page.write_text(f"{above}{begin}\n{self._markdown(title)}\n{end}{below}")
-
-    def _changed(self) -> list[str]:
-        return [title for title, names in TABLES.items() if self._added.intersection(names)]
-
-    def _markdown(self, title: str) -> str:
-        results = {name: Result(**self._results[name]) for name in TABLES[title] if name in self._results}
-        days = " and ".join(dict.fromkeys(result.day for result in results.values()))
-
-        header = ["name", "what", *self._versions.values(), "peers", "rounds"]
-        lines = [header, ["---"] * len(header)]
-        for name, result in results.items():
-            rounds = max(map(len, result.rounds.values()), default=0)
-            for index, row in enumerate(ALL[name].rows):
-                cells = [_cell(result, row, version) for version in self._versions]
-                cells.append(_peers_cell(result, row))
-                lines.append(["" if index else f"`{name}`", row.text, *cells, str(rounds)])
-
-        table = "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
-        return f"Measured on {days} on {self._machine}.\n\n{table}"
+    return _markdown(["name", "what", *versions.values(), "peers", "rounds"], lines)
 
 
-def _cell(result: Result, row: Row, version: str) -> str:
-    series = {name: [it[row.figure] for it in rounds] for name, rounds in result.rounds.items()}
-    if version not in series:
-        return "failed" if version in result.failed else "not run"
+def write(page: Path, title: str, results: Results) -> None:
+    """Replaces one table of a page."""
+    begin = BEGIN.format(title)
+    end = END.format(title)
+    above, rest = page.read_text().split(begin)
+    _, below = rest.split(end)
 
-    parts = [_summary(series[version], row.unit)]
-    for peer in series:
-        # An idle peer may use no processor time at all during a short trial.
-        if peer not in (CURRENT, EARLIER) and all(series[peer]):
-            ratios = [own / other for own, other in zip(series[version], series[peer], strict=True)]
-            parts.append(_summary(ratios, f"\N{MULTIPLICATION SIGN} {peer}"))
-    return "<br>".join(parts)
+    benchmarks = TABLES[title]
+    table = _short(results.of(benchmarks))
+    page.write_text(f"{above}{begin}\n{results.caption(benchmarks)}\n\n{table}\n{end}{below}")
 
 
-def _peers_cell(result: Result, row: Row) -> str:
-    parts = []
-    for peer, rounds in result.rounds.items():
-        if peer not in (CURRENT, EARLIER):
-            label = f"{peer} {result.versions[peer]}" if peer in result.versions else peer
-            parts.append(f"{label}: {_summary([it[row.figure] for it in rounds], row.unit)}")
+def _short(results: dict[str, Result]) -> str:
+    """Has a line for each peer, so that a cell has one figure."""
+    lines = []
+    for name, result in results.items():
+        for index, row in enumerate(ALL[name].rows):
+            own = ["" if index else f"`{name}`", row.text, figure(result, row, CURRENT)]
+            peers = [
+                [result.label(peer), figure(result, row, peer), verdict(advantage(result, row, peer))]
+                for peer in result.peers
+            ]
+            lines += [[*left, *right] for left, right in zip_longest([own], peers, fillvalue=["", "", ""])]
 
-    parts += [f"{peer} failed" for peer in result.failed if peer not in (CURRENT, EARLIER)]
-    return "<br>".join(parts)
-
-
-def _summary(values: list[float], unit: str) -> str:
-    median = f"{_rounded(statistics.median(values))} {unit}"
-    if len(values) == 1:
-        return median
-    return f"{median} ({_rounded(min(values))}\N{EN DASH}{_rounded(max(values))})"
+    return _markdown(["name", "what", "Roundelay", "peer", "its figure", "Roundelay is"], lines)
 
 
-def _rounded(value: float) -> str:
-    if value >= 10:
-        return f"{float(f'{value:.3g}'):,.0f}"
-    return f"{value:.2f}"
+def _with_verdicts(result: Result, row: Row, version: str) -> str:
+    verdicts = {peer: verdict(advantage(result, row, peer, version)) for peer in result.peers}
+    comparisons = [f"{text} vs. {peer}" for peer, text in verdicts.items() if text]
+    return "<br>".join([_with_range(result, row, version), *comparisons])
+
+
+def _with_range(result: Result, row: Row, system: str) -> str:
+    values = series(result, row, system)
+    if len(values) < 2:
+        return figure(result, row, system)
+    return f"{figure(result, row, system)} ({rounded(min(values))}\N{EN DASH}{rounded(max(values))})"
+
+
+def _markdown(header: list[str], lines: list[list[str]]) -> str:
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in [header, ["---"] * len(header), *lines])

@@ -38,6 +38,16 @@ class Setup:
     scale: float
 
 
+@dataclass(frozen=True)
+class Draw:
+    """The choices of a round. They are the same for all systems."""
+
+    #: Counts the rounds, so that the machines take turns.
+    turn: int
+    #: A point in a cycle, from 0 to 1.
+    phase: float
+
+
 class Process:
     """A program that writes its output into files."""
 
@@ -119,9 +129,10 @@ class Server:
 class Trial(ExitStack):
     """Removes all that it has started or created at the end of its `with` block."""
 
-    def __init__(self, setup: Setup) -> None:
+    def __init__(self, setup: Setup, draw: Draw) -> None:
         super().__init__()
         self.setup = setup
+        self.draw = draw
         self.home = Path(self.enter_context(TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True)))
         #: The settings of the user must not reach the programs.
         self.env = {"PATH": os.environ["PATH"], "HOME": str(self.home), "TMPDIR": str(self.home)}
@@ -150,10 +161,10 @@ class Trial(ExitStack):
         reservation.bind((host, 0))
         return int(reservation.getsockname()[1])
 
-    def peer(self, tool: str) -> str:
+    def peer(self, tool: str, version_flag: str = "--version") -> str:
         """Returns the path of a peer's server, and notes its version."""
         program = installed(tool)
-        if version := re.search(r"\d+(\.\d+)+", self.run(program, "--version")):
+        if version := re.search(r"\d+(\.\d+)+", self.run(program, version_flag)):
             self.version = version[0]
         return program
 

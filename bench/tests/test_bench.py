@@ -9,20 +9,23 @@ import sys
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
-from bench import catalog, commands, rounds
+from bench import catalog, commands, plot, rounds, table
+from bench.results import Results
 from bench.servers import Roundelay
-from bench.table import BEGIN, END, Tables
-from bench.trial import Failure, Figures, Server, Setup, Trial, installed
+from bench.trial import Draw, Failure, Figures, Server, Setup, Trial, installed
 from processes import PROGRAM, ROOT, require
 
 PROBES = Path(os.environ.get("PROBES", ROOT / "target/debug/examples/probes")).resolve()
 SETUP = Setup(PROGRAM, ROOT / "python/src", PROBES, 1)
-#: `make fleet` runs the command of the first one. The others differ from a tested one only in their sizes.
+DRAW = Draw(turn=0, phase=0)
+#: `make fleet` runs the command of the first one. The others differ from a tested one only in sizes or times.
 LEFT_OUT = {
     "turnover",
+    "failover-fast",
     "order-5",
     "order-single",
     "sender-33",
@@ -91,19 +94,66 @@ def test_each_row_is_compared_with_its_peers(tmp_path: Path) -> None:
         list(pool.map(compare, PEERS))
 
 
-def test_lock_that_excludes_nobody_gets_no_failover_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    class Broken(Roundelay):
-        def lock(self, server: Server, *command: object) -> list[object]:
+class Pretended(Roundelay):
+    """Has idle processes as servers. A waiting command runs when the server of the first holder is frozen."""
+
+    def start(self) -> list[Server]:
+        self._holders: dict[str, Server] = {}
+        return [Server(f"m{index}", self._trial.start("sleep", 600)) for index in range(3)]
+
+    def lock(self, server: Server, name: str, *command: object) -> list[object]:
+        if self._holders.setdefault(name, server) is server:
+            self._trial.write(name, server.address)
             return list(command)
 
-    with Trial(SETUP) as trial:
-        monkeypatch.setattr(trial, "pause", lambda _: trial._processes[-1].finish())
+        status = f"/proc/{self._holders[name].process.pid}/status"
+        return ["sh", "-c", 'grep -q stopped "$0" && exec "$@"', status, *command]
+
+
+@pytest.mark.parametrize(("turn", "lost"), [(0, "m0"), (1, "m1"), (5, "m2")])
+def test_failover_freezes_the_drawn_server_at_the_drawn_moment(
+    turn: int, lost: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pauses: list[float] = []
+    with Trial(SETUP, Draw(turn, phase=0.4)) as trial:
+        monkeypatch.setattr(trial, "pause", pauses.append)
+        figures = commands.failover(trial, Pretended)
+
+        assert (trial.home / "x").read_text() == lost
+    assert (pauses[0], figures["displaced"]) == (3.5, 0)
+
+
+def test_failover_counts_a_healthy_holder_that_is_displaced(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Displacing(Pretended):
+        def lock(self, server: Server, name: str, *command: object) -> list[object]:
+            if name in self._holders:
+                self._holders[name] = self._holders["x"]
+            return super().lock(server, name, *command)
+
+    with Trial(SETUP, DRAW) as trial:
+        pauses = iter([lambda: None, lambda: wait_for_last_output(trial)])
+        monkeypatch.setattr(trial, "pause", lambda _: next(pauses)())
+        assert commands.failover(trial, Displacing)["displaced"] == 100
+
+
+def test_lock_that_excludes_nobody_gets_no_failover_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Broken(Pretended):
+        def lock(self, server: Server, name: str, *command: object) -> list[object]:
+            return list(command)
+
+    with Trial(SETUP, DRAW) as trial:
+        monkeypatch.setattr(trial, "pause", lambda _: wait_for_last_output(trial))
         with pytest.raises(Failure, match="at once"):
             commands.failover(trial, Broken)
 
 
+def wait_for_last_output(trial: Trial) -> None:
+    last = trial._processes[-1]
+    last.wait_until(last.output)
+
+
 def test_frozen_child_in_another_process_group_ends_with_the_trial() -> None:
-    with Trial(SETUP) as trial:
+    with Trial(SETUP, DRAW) as trial:
         parent = trial.start("sh", "-c", "setsid sh -c 'echo $$; exec sleep 600' & wait")
         parent.wait_until(parent.output)
         child = int(parent.output())
@@ -123,7 +173,7 @@ def test_failure_of_the_earlier_release_keeps_the_other_figures(tmp_path: Path) 
 
     done = bench(tmp_path, "order-3", "order-single", "--earlier", broken, SETUP.client)
     assert done.returncode == 1
-    assert done.stdout.count("the mesh | failed |") == 2, done.stderr
+    assert done.stdout.count(" | failed | the mesh: ") == 2, done.stderr
 
 
 def test_systems_alternate_and_leave_no_process() -> None:
@@ -143,25 +193,79 @@ def test_systems_alternate_and_leave_no_process() -> None:
     assert not any(Path(f"/proc/{pid}").exists() for pid in processes)
 
 
-def test_runs_on_one_machine_are_merged_into_the_page(tmp_path: Path) -> None:
-    def table(machine: str) -> Tables:
-        return Tables(tmp_path / "results.json", machine, {rounds.CURRENT: "1.0"})
+def test_systems_get_the_same_draws_from_all_parts_of_the_cycle() -> None:
+    own: list[Draw] = []
+    other: list[Draw] = []
 
-    figures = {rounds.CURRENT: [{"s": 1}, {"s": 2}, {"s": 9}], "peer": [{"s": 4}, {"s": 1}, {"s": 3}]}
-    table("a laptop").add("send", rounds.Result("Monday", figures))
-    table("a laptop").add("gossip", rounds.Result("Monday"))
-    table("a server").add("stored", rounds.Result("Tuesday"))
-    last_run = table("a laptop")
-    last_run.add("publish", rounds.Result("Monday", figures, versions={"peer": "2.1"}))
+    def measure(trial: Trial) -> Figures:
+        own.append(trial.draw)
+        return {}
+
+    peers = {"peer": lambda trial: other.append(trial.draw) or {}}
+    rounds.run(catalog.Benchmark(measure, [], peers), 4, SETUP, None)
+
+    assert own == other
+    assert [(draw.turn, int(4 * draw.phase)) for draw in own] == [(0, 0), (1, 1), (2, 2), (3, 3)]
+
+
+def result(figure: str, own: list[float], peer: list[float], **more: float) -> rounds.Result:
+    series = {rounds.CURRENT: own, rounds.EARLIER: [77] * len(own), "peer": peer}
+    figures = {system: [{figure: value, **more} for value in values] for system, values in series.items()}
+    return rounds.Result("Monday", figures, versions={rounds.CURRENT: "1.0", "peer": "2.1"})
+
+
+def test_terminal_has_the_ranges_and_the_earlier_release() -> None:
+    versions = {rounds.CURRENT: "1.0", rounds.EARLIER: "0.9"}
+    text = table.detailed({"send": result("s", [1, 2, 9], [4, 1, 3])}, versions)
+
+    cells = r"2 s \(1.9\)<br>1.5 . better vs. peer \| 77 s .* \| peer 2.1: 3 s \(1.4\)"
+    assert re.search(rf"\| {cells} \| 3 \|\n$", text)
+
+
+def test_runs_on_one_machine_are_merged_into_the_page(tmp_path: Path) -> None:
+    def results(machine: str) -> Results:
+        return Results(tmp_path / "results.json", machine, "1.0")
+
+    results("a laptop").add("order-3", result("rate_min", [100], [102]))
+    results("a laptop").add("gossip", rounds.Result("Monday"))
+    results("a server").add("stored", rounds.Result("Tuesday"))
+    results("a laptop").add("failover", result("s", [1, 2, 9], [4, 1, 3], displaced=0))
 
     page = Path(shutil.copy(ROOT / "docs/performance.md", tmp_path))
-    begin = BEGIN.format("comparison")
-    end = END.format("comparison")
+    begin = table.BEGIN.format("comparison")
+    end = table.END.format("comparison")
     above, _, below = re.split(f"{begin}|{end}", page.read_text())
-    last_run.write_into(page)
-    written = page.read_text().removeprefix(above + begin).removesuffix(end + below)
+    table.write(page, "comparison", results("a laptop"))
+    caption, rows = (
+        page.read_text().removeprefix(above + begin).removesuffix(end + below).strip().split("\n\n")
+    )
 
-    assert written.startswith("\nMeasured on Monday on a laptop.")
-    assert re.findall(r"(?m)^\| `(\w+)`", written) == ["send", "publish"]
-    assert re.search(r"\| 2.00 s \(1.00.9.00\)<br>2.00 . peer \(0.25.3.00\) \|", written)
-    assert re.search(r"\| peer 2.1: 3.00 s \(1.00.4.00\) \| 3 \|\n\n$", written)
+    assert caption == "Roundelay 1.0, measured on Monday on a laptop."
+    assert [row.removesuffix(" |").split(" | ")[2:] for row in rows.splitlines()[2:]] == [
+        ["2 s", "peer 2.1", "3 s", "1.5 \N{MULTIPLICATION SIGN} better"],
+        ["9 s", "peer 2.1", "4 s", "2.2 \N{MULTIPLICATION SIGN} worse"],
+        ["0 %", "peer 2.1", "0 %", ""],
+        ["100 /s", "peer 2.1", "102 /s", "equal"],
+    ]
+
+
+def test_plot_gives_a_win_and_an_equal_loss_the_same_bar(tmp_path: Path) -> None:
+    results = Results(tmp_path / "results.json", "a <laptop>", "1.0")
+    results.add("send", result("s", [1], [4]))
+    results.add("order-3", result("rate_min", [1], [4]))
+    plot.write(tmp_path / "plot.svg", results)
+
+    picture = ElementTree.parse(tmp_path / "plot.svg")
+    [win], [loss] = (picture.findall(f"{{*}}rect[@class='{side}']") for side in ("better", "worse"))
+    assert float(win.attrib["x"]) == float(loss.attrib["x"]) + float(loss.attrib["width"])
+    assert float(win.attrib["width"]) == float(loss.attrib["width"]) > 0
+    assert {"peer 2.1", catalog.ALL["send"].difference} <= {it.text for it in picture.iter()}
+
+
+def test_write_replaces_the_table_and_the_plot(tmp_path: Path) -> None:
+    page = Path(shutil.copy(ROOT / "docs/performance.md", tmp_path))
+    done = bench(tmp_path, "order-3", "--write", page)
+
+    assert done.returncode == 0, done.stderr
+    for file in (page, tmp_path / "images/comparison.svg"):
+        assert "at 0.002 times the stated sizes" in file.read_text()
