@@ -2,8 +2,10 @@
 
 use clap::{Arg, Args, Command, builder::TypedValueParser, parser::ValueSource};
 use roundelay::{Group, Name};
-use roundelay_client::address::{Address, is_url};
-use roundelay_program::args::{Format, OutputArgs, Security, lease, time};
+use roundelay_client::address::{Address, has_directory};
+use roundelay_program::args::{
+    Format, OutputArgs, Security, check_path, item, lease, path, time, whole,
+};
 use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
@@ -72,6 +74,7 @@ pub struct Agent {
     /// Join a group through this agent, or the first of several that answers. With a FILE of all machines, or
     /// dns:NAME and --expect, create a group together with them
     #[arg(long, value_name = "HOST[:PORT]|FILE", value_delimiter = ',', alias = "machines")]
+    #[arg(value_parser = join_target)]
     pub join: Vec<String>,
 
     /// Never become a member: use locks and messages through one, without counting towards the majority
@@ -111,7 +114,7 @@ pub struct Agent {
     pub fence_above: Option<u64>,
 
     /// Remember the group across restarts in this directory; each agent needs its own
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub data_dir: Option<PathBuf>,
 
     /// Keep messages from `roundelay send` in the data directory, too. With this flag on every agent, they
@@ -123,7 +126,7 @@ pub struct Agent {
     pub security: Security,
 
     /// Also serve local commands at this Unix socket. They name it with --agent PATH
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_parser = path())]
     pub socket: Option<PathBuf>,
 
     /// Permissions of the socket: 600 admits the user of the agent, and 660 also its group
@@ -143,7 +146,7 @@ pub struct Agent {
     pub log_format: Option<Format>,
 
     /// Settings file [default: roundelay.toml, or /etc/roundelay/roundelay.toml]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub config: Option<PathBuf>,
 
     #[command(flatten)]
@@ -152,7 +155,16 @@ pub struct Agent {
 
 /// Accepts an address, and keeps it as written.
 fn valid_address(text: &str) -> Result<String, String> {
-    Address::parse(text).map(|_| text.to_owned())
+    Address::parse(text).map(|_| text.trim().to_owned())
+}
+
+/// Parses one value of `--join`.
+fn join_target(text: &str) -> Result<String, String> {
+    let target = item(text)?;
+    if is_file(&target) {
+        check_path(Path::new(&target), Path::new(""))?;
+    }
+    Ok(target)
 }
 
 /// Whether `--join` names a file that lists the machines.
@@ -161,12 +173,12 @@ pub fn is_file(target: &str) -> bool {
     let is_text = |ending: &OsStr| {
         ["txt", "json", "csv"].iter().any(|known| ending.eq_ignore_ascii_case(known))
     };
-    (target.contains('/') && !is_url(target)) || Path::new(target).extension().is_some_and(is_text)
+    has_directory(target) || Path::new(target).extension().is_some_and(is_text)
 }
 
 fn expected(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(count @ 1..=EXPECTED_MAX) => Ok(count),
+    match whole(text) {
+        Some(count @ 1..=EXPECTED_MAX) => Ok(count),
         _ => Err(format!("{text:?} is not a number of agents from 1 to {EXPECTED_MAX}")),
     }
 }
@@ -177,7 +189,7 @@ fn zone(text: &str) -> Result<Name, String> {
 
 fn mode(text: &str) -> Result<u32, String> {
     // TOML writes octal numbers with this prefix.
-    let digits = text.strip_prefix("0o").unwrap_or(text);
+    let digits = text.trim().trim_start_matches("0o");
     match u32::from_str_radix(digits, 8) {
         // Without access for its owner, the agent could not tell that its old socket is unused.
         Ok(mode @ 0o600..=0o777) => Ok(mode),
@@ -188,8 +200,8 @@ fn mode(text: &str) -> Result<u32, String> {
 /// Parses the value of `--fence-above`.
 pub fn fence_above(text: &str) -> Result<u64, String> {
     let max = Group::FENCES_ABOVE_MAX;
-    match text.parse() {
-        Ok(fence) if fence <= max => Ok(fence),
+    match whole(text) {
+        Some(fence) if fence <= max => Ok(fence),
         _ => Err(format!("{text:?} is not a fencing token from 0 to {max}")),
     }
 }

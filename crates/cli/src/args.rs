@@ -4,7 +4,10 @@ pub(crate) mod client;
 pub(crate) mod help;
 pub(crate) mod parser;
 pub(crate) mod receive;
+pub(crate) mod tips;
 pub(crate) mod tools;
+#[cfg(test)]
+mod uniformity;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
 use roundelay_agent::args::Agent;
@@ -13,8 +16,8 @@ use roundelay_lab::args::{
     demo::{Demo, DemoNode},
     maelstrom, sim,
 };
-use roundelay_program::args::{OutputArgs, Security, duration, lease};
-use std::{num::ParseFloatError, path::PathBuf, time::Duration};
+use roundelay_program::args::{OutputArgs, Security, decimal, duration, lease, path};
+use std::{path::PathBuf, time::Duration};
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
@@ -131,7 +134,7 @@ pub(crate) struct Shared {
     pub(crate) stay: bool,
 
     /// Record everything the protocols receive, message texts included, for `roundelay sim replay`
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) record: Option<PathBuf>,
 }
 
@@ -144,6 +147,7 @@ pub(crate) struct Identity {
 
     /// File that lists all peers
     #[arg(long, visible_alias = "peers", value_name = "FILE", default_value = "machines.txt")]
+    #[arg(value_parser = path())]
     pub(crate) machines: PathBuf,
 
     /// Name of this peer in the file [default: ask for it]
@@ -205,7 +209,7 @@ pub(crate) struct Tokenring {
     pub(crate) lease: Duration,
 
     /// Remember the ring across restarts in this directory; each peer needs its own
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data_dir: Option<PathBuf>,
 
     #[command(flatten)]
@@ -260,7 +264,7 @@ pub(crate) struct Gossip {
     pub(crate) generate: Option<f64>,
 
     /// Texts for random messages, one per line
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) words: Option<PathBuf>,
 
     #[command(flatten)]
@@ -304,6 +308,7 @@ pub(crate) struct Multicast {
 
     /// File that lists all peers
     #[arg(long, visible_alias = "machines", value_name = "FILE", default_value = "peers.json")]
+    #[arg(value_parser = path())]
     pub(crate) peers: PathBuf,
 
     /// Send this many random messages per second, until /stop; 1/30 is one in 30 seconds
@@ -311,7 +316,7 @@ pub(crate) struct Multicast {
     pub(crate) generate: Option<f64>,
 
     /// Texts for random messages, one per line
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub(crate) words: Option<PathBuf>,
 
     /// Send no random messages, and do not ask
@@ -323,7 +328,7 @@ pub(crate) struct Multicast {
     pub(crate) lease: Duration,
 
     /// Remember the group across restarts in this directory; each peer needs its own
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) data_dir: Option<PathBuf>,
 
     /// Keep messages in the data directory, too. With this flag on every peer, no delivered message is lost
@@ -356,28 +361,19 @@ fn evict_slow(text: &str) -> Result<Duration, String> {
 /// Parses a rate in messages per second: `5`, `0.5`, `0,5` or `1/30`.
 pub(crate) fn rate(text: &str) -> Result<f64, String> {
     let (count, seconds) = text.split_once('/').unwrap_or((text, "1"));
-    let rate = number(count).and_then(|count| Ok(count / number(seconds)?));
+    let rate = decimal(count).and_then(|count| Some(count / decimal(seconds)?));
     match rate {
-        Ok(rate) if rate > 0.0 && rate <= RATE_MAX => Ok(rate),
+        Some(rate) if rate > 0.0 && rate <= RATE_MAX => Ok(rate),
         _ => Err(format!(
             "{text:?} is not a rate; use messages per second, above 0 and at most {RATE_MAX}"
         )),
     }
 }
 
-/// Parses a number with a decimal point or a decimal comma.
-fn number(text: &str) -> Result<f64, ParseFloatError> {
-    match text.trim().split_once(',') {
-        // 1,000 is a thousand to some people, and one to others.
-        Some((whole, part)) if part.len() != 3 || whole == "0" => format!("{whole}.{part}").parse(),
-        _ => text.trim().parse(),
-    }
-}
-
 /// Parses the k of the rumor strategy.
 fn k(text: &str) -> Result<f64, String> {
-    match number(text) {
-        Ok(k) if (1.0..=1000.0).contains(&k) => Ok(k),
+    match decimal(text) {
+        Some(k) if (1.0..=1000.0).contains(&k) => Ok(k),
         _ => Err(format!("{text:?} is not a number from 1 to 1000, such as 2 or 1.5")),
     }
 }

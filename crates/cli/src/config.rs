@@ -5,16 +5,21 @@
 //! parsed, so the rest of the program sees only flags.
 
 mod file;
+mod typed;
 
 use clap::{
     Arg, ArgAction, Args as _, Command, FromArgMatches as _, ValueHint,
     error::{ContextKind, ContextValue, ErrorKind},
 };
-use file::File;
+use file::{File, Line};
 use roundelay::Name;
 use roundelay_agent::args::{Agent, DNS_PREFIX, is_file};
 use roundelay_client::address::{Address, socket_path};
-use roundelay_program::{Usage, log};
+use roundelay_program::{
+    Usage,
+    args::{QUOTED, check_path, item},
+    log,
+};
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
@@ -25,6 +30,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::timeout;
+use typed::Typed;
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
@@ -136,20 +142,18 @@ pub(crate) fn default_value(arg: &Arg) -> Option<String> {
 /// Finds the settings for the running command, except those typed on its command line.
 fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
     let line: Vec<OsString> = env::args_os().skip(1).collect();
-    let mut words = line.iter().map_while(|word| word.to_str()).take_while(|word| *word != "--");
-    let Some(command) = words.next().and_then(|word| all.find_subcommand(word)) else {
+    let Some(command) = line.first().and_then(|word| all.find_subcommand(word)) else {
         return Ok(Vec::new());
     };
 
     let is_agent = command.get_name() == "agent";
     let known = if is_agent { agent_settings(command) } else { client_settings(command) };
-    let words: Vec<&str> = words.collect();
-    let wants_help = words.iter().any(|word| ["-h", "--help", "-V", "--version"].contains(word));
-    if known.is_empty() || wants_help {
+    let words = Typed::new(command, &line[1..]);
+    if known.is_empty() || words.asks_for_help() {
         return Ok(Vec::new());
     }
 
-    let named = if is_agent { value_of(&words, "config") } else { None };
+    let named = if is_agent { words.value_of("config") } else { None };
     let file = File::find(named.map(PathBuf::from), is_agent)?;
     if is_agent {
         check_keys(all, &file)?;
@@ -157,7 +161,7 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
 
     let typed = known.iter().copied().filter(|arg| {
         let aliases = arg.get_all_aliases().unwrap_or_default();
-        aliases.into_iter().chain([name(arg)]).any(|name| is_typed(&words, name))
+        aliases.into_iter().chain([name(arg)]).any(|name| words.has(name))
     });
     let typed: Vec<&Arg> = typed.collect();
     let mut chosen =
@@ -192,7 +196,8 @@ fn only_socket<'a>(known: &[&'a Arg], file: &File) -> Result<Option<Entry<'a>>, 
     let is_only = setting("socket-only").is_some_and(|entry| !entry.is_off());
     if is_only && let Some(socket) = setting("socket") {
         let values = vec![socket_address(Path::new(&socket.values[0]))];
-        return Ok(Some(Entry { arg, values, origin: socket.origin.clone(), flaw: None }));
+        let Entry { origin, flaw, .. } = socket;
+        return Ok(Some(Entry { arg, values, origin: origin.clone(), flaw: flaw.clone() }));
     }
     Ok(None)
 }
@@ -286,23 +291,6 @@ fn is_switch(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::SetTrue)
 }
 
-fn is_typed(typed: &[&str], name: &str) -> bool {
-    value_of(typed, name).is_some()
-        || typed.iter().any(|word| word.strip_prefix("--") == Some(name))
-}
-
-/// The value typed after a flag.
-fn value_of(typed: &[&str], name: &str) -> Option<String> {
-    typed.iter().enumerate().find_map(|(at, word)| {
-        let rest = word.strip_prefix("--")?.strip_prefix(name)?;
-        match rest.strip_prefix('=') {
-            Some(value) => Some(value.to_owned()),
-            None if rest.is_empty() => typed.get(at + 1).map(|value| (*value).to_owned()),
-            None => None,
-        }
-    })
-}
-
 /// Refuses an unknown key and suggests a similar one.
 fn check_keys(all: &Command, file: &File) -> Result<(), Usage> {
     let (commands, known) = all_settings(all);
@@ -333,52 +321,94 @@ fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<Entry<'a>>, Usage> {
     let mut found = Vec::new();
     for arg in known {
         let variable = variable(name(arg));
-        let Some(value) = env::var_os(&variable).filter(|value| !value.is_empty()) else {
-            continue;
-        };
-        let value = value.into_string().map_err(|_| Usage(format!("{variable} is not UTF-8")))?;
-        found.push(Entry::new(arg, vec![value], &variable, &variable)?);
+        let value = env::var_os(&variable).unwrap_or_default().into_string().map_err(|_| {
+            Usage(format!("{variable} is not UTF-8; correct it, or use --{}", name(arg)))
+        })?;
+
+        // A file of variables may have blanks at the end of a line, or the line breaks of Windows.
+        let value = if is_path(arg) { &value } else { value.trim() };
+        if !value.is_empty() {
+            found.push(Entry::new(arg, &[value.into()], Path::new(""), &variable, &variable)?);
+        }
     }
     Ok(found)
 }
 
 fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<Entry<'a>>, Usage> {
     let mut found = Vec::new();
-    for line in &file.lines {
-        let Some(arg) = known.iter().find(|arg| name(arg) == line.key) else { continue };
-        let values = line.values.iter().map(|value| resolve_path(arg, value, file.dir())).collect();
-        let place = format!("{}: {}", line.value_at, line.key);
-        found.push(Entry::new(arg, values, &line.key_at, &place)?);
+    for Line { key, values, is_boolean, key_at, value_at } in &file.lines {
+        let Some(arg) = known.iter().find(|arg| name(arg) == key) else { continue };
+        let place = format!("{value_at}: {key}");
+        let mut entry = Entry::new(arg, values, file.dir(), key_at, &place)?;
+
+        if *is_boolean && !is_switch(arg) {
+            let remedy = "write its value in quotes, or remove the line";
+            entry.flaw = Some(format!("{place}: this setting is not a switch; {remedy}"));
+        }
+        found.push(entry);
     }
     Ok(found)
 }
 
-/// Makes a value relative to `dir` if it is a path. Other values stay as they are.
-fn resolve_path(arg: &Arg, value: &str, dir: &Path) -> String {
-    let is_list_of_members = name(arg) == "join" && is_file(value);
-    if arg.get_value_hint() == ValueHint::AnyPath || is_list_of_members {
-        return dir.join(value).display().to_string();
+fn is_path(arg: &Arg) -> bool {
+    arg.get_value_hint() == ValueHint::AnyPath
+}
+
+/// The path in a value, if it has one.
+fn path_in<'v>(arg: &Arg, value: &'v str) -> Option<&'v Path> {
+    match name(arg) {
+        "agent" => socket_path(value),
+        "join" => is_file(value).then(|| Path::new(value)),
+        _ => is_path(arg).then(|| Path::new(value)),
+    }
+}
+
+/// Returns a value as its flag takes it. A path is relative to `dir`.
+fn resolve(arg: &Arg, value: &str, dir: &Path) -> Result<String, String> {
+    if is_switch(arg) {
+        return switch(value).map(|is_on| is_on.to_string());
     }
 
-    if name(arg) == "agent"
-        && let Some(path) = socket_path(value)
-    {
-        return socket_address(&dir.join(path));
+    let path = path_in(arg, value);
+    // Paths and the items of lists are left to `check`.
+    if path.is_none() && arg.get_value_delimiter().is_none() {
+        parse(arg, value)?;
     }
-    value.to_owned()
+    let Some(path) = path.filter(|_| !dir.as_os_str().is_empty()) else { return Ok(value.into()) };
+
+    let path = dir.join(path);
+    let text =
+        path.to_str().ok_or("the directory of this file is not UTF-8; write the full path")?;
+    Ok(if name(arg) == "agent" { socket_address(&path) } else { text.into() })
 }
 
 impl<'a> Entry<'a> {
-    /// Checks the values of a setting like those of its flag. Errors begin with `place`.
-    fn new(arg: &'a Arg, values: Vec<String>, origin: &str, place: &str) -> Result<Self, Usage> {
-        let locate = |why| format!("{place}: {why}");
-        if values.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
-            return Err(Usage(locate("this setting takes one value, not a list".into())));
+    /// Checks the values of a setting like those of its flag. Paths are relative to `dir`. Errors begin with `place`.
+    fn new(
+        arg: &'a Arg,
+        written: &[String],
+        dir: &Path,
+        origin: &str,
+        place: &str,
+    ) -> Result<Self, Usage> {
+        if written.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
+            return Err(Usage(format!("{place}: this setting takes one value, not a list")));
         }
+        let explain = |value: &str, why: String| {
+            // `docker --env-file` keeps the quotes.
+            if value.starts_with(['"', '\'']) {
+                return format!("{place}: {value} is invalid; {QUOTED}");
+            }
+            format!("{place}: {why}")
+        };
 
-        values.iter().try_for_each(|value| parse(arg, value)).map_err(|why| Usage(locate(why)))?;
-        let flaw = values.iter().find_map(|value| check(name(arg), value).err()).map(locate);
-        Ok(Self { arg, values, origin: origin.into(), flaw })
+        let mut entry = Self { arg, values: Vec::new(), origin: origin.into(), flaw: None };
+        for value in written {
+            let resolved = resolve(arg, value, dir).map_err(|why| Usage(explain(value, why)))?;
+            entry.values.push(resolved);
+            entry.flaw = entry.flaw.or(check(arg, value, dir).err().map(|why| explain(value, why)));
+        }
+        Ok(entry)
     }
 
     fn is_off(&self) -> bool {
@@ -396,16 +426,20 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Runs the value parser of a flag.
-fn parse(arg: &Arg, value: &str) -> Result<(), String> {
-    if is_switch(arg) {
-        let invalid = |_| format!("{value:?} is invalid; use true or false");
-        return value.parse::<bool>().map(drop).map_err(invalid);
+/// Parses the value of a switch.
+fn switch(value: &str) -> Result<bool, String> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
+        _ => Err(format!("{value:?} is invalid; use true or false")),
     }
+}
 
+/// Runs the value parser of a flag.
+pub(crate) fn parse(arg: &Arg, value: &str) -> Result<(), String> {
     // A value parser can only run as part of a command-line parser.
     let alone = Arg::new("value").long("value").value_parser(arg.get_value_parser().clone());
-    let probe = Command::new("probe").no_binary_name(true).arg(alone);
+    let probe = Command::new("probe").no_binary_name(true).arg(alone.ignore_case(true));
     let Err(error) = probe.try_get_matches_from([format!("--value={value}")]) else {
         return Ok(());
     };
@@ -417,14 +451,19 @@ fn parse(arg: &Arg, value: &str) -> Result<(), String> {
     })
 }
 
-/// Checks the values that the parser accepts as plain text, but that the agent would refuse later.
-fn check(name: &str, value: &str) -> Result<(), String> {
-    match name {
+/// Checks what the command would refuse later. That matters only for a value that nothing overrides.
+fn check(arg: &Arg, value: &str, dir: &Path) -> Result<(), String> {
+    if let Some(path) = path_in(arg, value) {
+        return check_path(path, dir);
+    }
+
+    match name(arg) {
         "name" => Name::new(value).map(drop).map_err(|error| error.to_string()),
         "log" => log::parse_filter(value).map(drop),
-        "join" => value.split(',').filter(|target| !is_file(target)).try_for_each(|target| {
-            let place = target.strip_prefix(DNS_PREFIX).unwrap_or(target);
-            Address::parse(place).map(drop)
+        "agent" => Address::parse(value).map(drop),
+        "join" => value.split(',').try_for_each(|target| {
+            let target = item(target)?;
+            Address::parse(target.strip_prefix(DNS_PREFIX).unwrap_or(&target)).map(drop)
         }),
         _ => Ok(()),
     }
@@ -439,17 +478,8 @@ mod tests {
 
     fn entry(flag: &str, values: &[&str]) -> Result<Entry<'static>, String> {
         let arg = AGENT.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
-        let values = values.iter().map(|value| (*value).to_owned()).collect();
-        Entry::new(arg, values, "origin", "place").map_err(|Usage(reason)| reason)
-    }
-
-    #[test]
-    fn typed_flags_are_found() {
-        let typed = ["--name", "a", "--group-key=k", "--insecure"];
-        assert_eq!(value_of(&typed, "name").as_deref(), Some("a"));
-        assert_eq!(value_of(&typed, "group-key").as_deref(), Some("k"));
-        assert_eq!(value_of(&typed, "group"), None);
-        assert!(is_typed(&typed, "insecure") && !is_typed(&typed, "in") && !is_typed(&typed, "ca"));
+        let values: Vec<String> = values.iter().map(|value| (*value).to_owned()).collect();
+        Entry::new(arg, &values, Path::new(""), "origin", "place").map_err(|Usage(reason)| reason)
     }
 
     #[test]
@@ -480,7 +510,7 @@ mod tests {
 
         assert!(entry("lease", &["soon"]).unwrap_err().contains("is not a time"));
         assert!(entry("name", &["a", "b"]).unwrap_err().contains("one value"));
-        assert!(entry("insecure", &["yes"]).unwrap_err().contains("true or false"));
+        assert!(entry("insecure", &["maybe"]).unwrap_err().contains("true or false"));
         let format = entry("output", &["xml"]).unwrap_err();
         assert!(format.contains("human") && format.contains("json"), "{format}");
     }

@@ -36,14 +36,15 @@ impl Address {
 
     /// Like [`Address::parse`], with another default port.
     pub fn parse_with_default(text: &str, default_port: u16) -> Result<Self, String> {
+        let text = text.trim();
         let (host, port) = split(text)?;
         if port.is_none() && is_url(text) {
             return Err(format!(
                 "{text:?} needs a port, because a scheme is not a port; write {host}:{default_port}"
             ));
         }
-        if port.is_none() && parse_port(host).is_ok() {
-            return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{text}"));
+        if let Ok(port) = parse_port(text.strip_prefix(':').unwrap_or(text)) {
+            return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{port}"));
         }
 
         let port = port.map_or(Ok(default_port), parse_port)?;
@@ -76,6 +77,11 @@ pub fn is_url(text: &str) -> bool {
     text.contains("://")
 }
 
+/// Whether a slash makes a path of `text`. It does not in a URL, or after `host:port`.
+pub fn has_directory(text: &str) -> bool {
+    text.contains('/') && !is_url(text) && !Address::is_complete(text)
+}
+
 /// Returns the `host:port` of a URL. Other texts are returned unchanged.
 pub fn without_scheme(text: &str) -> &str {
     match text.split_once("://") {
@@ -102,7 +108,8 @@ fn split(text: &str) -> Result<(&str, Option<&str>), String> {
         None if !rest.is_empty() => {
             Err(format!("unexpected {rest:?} after the bracket; write [address]:port"))
         }
-        port => Ok((host, port)),
+        // A browser adds the slash.
+        port => Ok((host, port.map(|port| port.strip_suffix('/').unwrap_or(port)))),
     }
 }
 
@@ -119,7 +126,7 @@ impl Host {
     /// Parses an IPv4 address, an IPv6 address in brackets, or a DNS name.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("the host is missing".into());
+            return Err("the host is missing; write it like 10.0.0.4 or web1".into());
         }
         if let Some(inner) = text.strip_prefix('[') {
             let ip = inner.strip_suffix(']').and_then(|ip| ip.parse::<Ipv6Addr>().ok());
@@ -156,7 +163,9 @@ fn dns(text: &str) -> Result<String, String> {
 
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
     if name.len() > 253 || !name.split('.').all(is_label) {
-        return Err(format!("{text:?} is neither an address nor a DNS name"));
+        return Err(format!(
+            "{text:?} is neither an address nor a DNS name; write it like 10.0.0.4 or web1"
+        ));
     }
 
     let last = name.rsplit('.').next().unwrap_or(&name);
@@ -206,6 +215,8 @@ mod tests {
             ("localhost", "localhost:7464"),
             ("node_1:80", "node_1:80"),
             ("1a", "1a:7464"),
+            (" web1:80\r", "web1:80"),
+            ("web1:80/", "web1:80"),
         ] {
             let address = Address::parse(text).unwrap();
             assert_eq!(address.to_string(), shown, "{text}");
@@ -216,7 +227,8 @@ mod tests {
     fn invalid_addresses_are_explained() {
         for (text, reason) in [
             ("", "the host is missing"),
-            (":7001", "the host is missing"),
+            (":7001", "write 127.0.0.1:7001"),
+            ("7001", "write 127.0.0.1:7001"),
             ("h:", "\"\" is not a port"),
             ("h:0", "\"0\" is not a port"),
             ("h:+1", "\"+1\" is not a port"),

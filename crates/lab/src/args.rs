@@ -5,6 +5,21 @@ pub mod demo;
 pub mod maelstrom;
 pub mod sim;
 
+use clap::builder::TypedValueParser;
+use roundelay_program::args::path;
+use std::path::PathBuf;
+
+/// Parses the value of `--html`. The page is written at the end, when a mistake would cost the whole run.
+fn page_file() -> impl TypedValueParser<Value = PathBuf> {
+    path().try_map(|file| match file.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+        _ if file.is_dir() => Err("this is a directory; add a file name, such as a.html".into()),
+        Some(dir) if !dir.is_dir() => {
+            Err(format!("there is no directory {}; create it", dir.display()))
+        }
+        _ => Ok(file),
+    })
+}
+
 /// Parses the flags of one subcommand.
 #[cfg(test)]
 pub(crate) fn parse<A: clap::Args>(flags: &str) -> A {

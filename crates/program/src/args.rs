@@ -2,13 +2,17 @@
 
 #[cfg(test)]
 mod fuzz;
+mod number;
+mod path;
 mod security;
 
+pub use number::{decimal, number, whole};
+pub use path::{QUOTED, check_path, path};
 pub use security::{Keys, Security};
 
-use clap::{Args, ValueEnum};
+use clap::{Arg, Args, ValueEnum};
 use roundelay_client::api::PERIODS;
-use std::time::Duration;
+use std::{env, time::Duration};
 
 /// The longest duration that a flag accepts; anything longer is a mistake.
 const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
@@ -32,6 +36,23 @@ pub enum Format {
     Json,
 }
 
+/// Applies the rules that all arguments share, and that clap has no global setting for.
+pub fn lenient(mut arg: Arg) -> Arg {
+    if !arg.get_action().takes_values() {
+        return arg;
+    }
+
+    // An empty variable counts as not set.
+    if arg.get_env().and_then(env::var_os).is_some_and(|value| value.is_empty()) {
+        arg = arg.env(None);
+    }
+    // The parser of the flag then explains `--timeout -1`. But `subscribe -1` hardly names a topic.
+    if !arg.is_positional() {
+        arg = arg.allow_negative_numbers(true);
+    }
+    arg.ignore_case(true)
+}
+
 /// Parses a time like `500ms`, `1.5s` or `1h30m`. The default unit is seconds, as for sleep(1).
 pub fn duration(text: &str) -> Result<Duration, String> {
     match time(text)? {
@@ -50,8 +71,8 @@ pub fn time(text: &str) -> Result<Duration, String> {
 
 /// Parses the period of a job.
 pub fn period(text: &str) -> Result<Duration, String> {
-    if text.parse::<u64>().is_ok() {
-        return Err(format!("a period needs a unit, such as {text}m, {text}h or {text}d"));
+    if let Some(count) = whole::<u64>(text) {
+        return Err(format!("a period needs a unit, such as {count}m, {count}h or {count}d"));
     }
 
     match Duration::try_from_secs_f64(seconds(text)?) {
@@ -63,9 +84,9 @@ pub fn period(text: &str) -> Result<Duration, String> {
 /// Adds up the parts of a time. Units must decrease, so `1h30` and `1m30m` are invalid.
 fn seconds(text: &str) -> Result<f64, String> {
     let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m, 1h30m or 7d");
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let is_numeric = |c: char| c.is_ascii_digit() || matches!(c, '.' | ',' | '_');
 
-    let mut rest = text.trim();
+    let mut rest = text.trim().trim_start_matches('+');
     let mut sum_ms = 0.0;
     let mut previous_unit_ms = f64::INFINITY;
     loop {
@@ -73,24 +94,42 @@ fn seconds(text: &str) -> Result<f64, String> {
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
         let unit_ms = match unit.trim() {
             "" if previous_unit_ms.is_infinite() && tail.is_empty() => 1e3,
-            "ms" => 1.0,
-            "s" => 1e3,
-            "m" | "min" => 60e3,
-            "h" => 3600e3,
-            "d" => 86_400e3,
-            "w" => 604_800e3,
-            _ => return Err(wrong()),
+            unit => unit_ms(unit).ok_or_else(wrong)?,
         };
-        if unit_ms >= previous_unit_ms {
+        if unit_ms >= previous_unit_ms || tail.starts_with(',') {
             return Err(wrong());
         }
 
-        sum_ms += number.parse::<f64>().map_err(|_| wrong())? * unit_ms;
+        sum_ms += decimal(number).ok_or_else(wrong)? * unit_ms;
         if tail.is_empty() {
             return Ok(sum_ms / 1000.0);
         }
         rest = tail;
         previous_unit_ms = unit_ms;
+    }
+}
+
+/// The length of a unit of time in milliseconds.
+fn unit_ms(unit: &str) -> Option<f64> {
+    Some(match unit.to_ascii_lowercase().as_str() {
+        // This is a month to systemd.
+        _ if unit == "M" => return None,
+        "ms" | "msec" | "millisecond" | "milliseconds" => 1.0,
+        "s" | "sec" | "secs" | "second" | "seconds" => 1e3,
+        "m" | "min" | "mins" | "minute" | "minutes" => 60e3,
+        "h" | "hr" | "hrs" | "hour" | "hours" => 3600e3,
+        "d" | "day" | "days" => 86_400e3,
+        "w" | "week" | "weeks" => 604_800e3,
+        _ => return None,
+    })
+}
+
+/// Parses one item of a list whose items are separated by commas.
+pub fn item(text: &str) -> Result<String, String> {
+    match text.trim() {
+        // It usually comes from a variable that is not set, so the list is incomplete.
+        "" => Err("an item of the list is empty; add it, or remove the extra comma".into()),
+        item => Ok(item.into()),
     }
 }
 
@@ -120,11 +159,14 @@ mod tests {
         for text in ["1h30m", "1h 30m", "1 h 30 min", "1.5h", "89m59s1000ms"] {
             assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
         }
+        for text in ["1,5h", "1.5H", "+90m", "5_400", "1 hour 30 Minutes", " 5400sec\r"] {
+            assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
+        }
 
         assert_eq!(period("52w1d"), Ok(Duration::from_hours(365 * 24)));
-        assert!(period("24").is_err());
+        assert!(period("24").is_err() && period("24\r").is_err());
 
-        for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d"] {
+        for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d", "1M", "1,000ms", "1m,30s"] {
             assert!(duration(text).is_err(), "{text}");
         }
         for text in ["", ".", "s", "1x", "-1s", "1..2s", "0s", "1e9h", "99999999999h", "NaNs"] {

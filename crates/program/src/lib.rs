@@ -3,7 +3,7 @@
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | [`args`] | the flags for the output and for keys, and the parsers of times |
+//! | [`args`] | the flags for the output and for keys, and the parsers of numbers, times and paths |
 //! | [`files`] | the files that list nodes, such as `machines.txt` |
 //! | [`generator`] | random messages at random times |
 //! | [`node`] | starts a node, runs the event loop around it, and leaves the group |

@@ -95,6 +95,8 @@ pub fn start(wanted: Option<&str>, above: Option<Writers>) -> Result<Level, Usag
 
 /// Parses a level or a filter that is meant for Roundelay.
 pub fn parse_filter(value: &str) -> Result<EnvFilter, String> {
+    let value = value.trim();
+
     // An unknown word would count as a module name, and nothing would be logged.
     if value.chars().all(char::is_alphanumeric) && value.parse::<LevelFilter>().is_err() {
         return Err(format!("{value:?} is not a log level; use error, warn, info, debug or trace"));
@@ -103,7 +105,7 @@ pub fn parse_filter(value: &str) -> Result<EnvFilter, String> {
 }
 
 fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
+    Some(env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 /// Parses the wanted level or filter, or else that of the environment.

@@ -7,18 +7,25 @@ pub(crate) use jobs::Jobs;
 pub(crate) use locks::{Holds, Lock, Switch, Unlock};
 
 use super::receive::{Handle, Receive};
-use clap::{Args, Subcommand};
+use clap::{
+    Args, Subcommand,
+    builder::{PathBufValueParser, TypedValueParser},
+};
 use roundelay::{
     LockName, Topic,
     core::{roles::SIZE_MIN, view::MEMBERS_MAX},
 };
 use roundelay_client::{
+    address::socket_path,
     api::{lock_name, series_name, topic},
     connection::Agent,
     link::{Patience, Target},
 };
-use roundelay_program::args::{Keys, OutputArgs, duration, time};
-use std::{path::PathBuf, time::Duration};
+use roundelay_program::args::{Keys, OutputArgs, check_path, duration, item, number, time, whole};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 const DOCTOR: &str = "\
 It checks that the local agent is in its group, that it and every member can reach each other, that the group has \
@@ -286,7 +293,7 @@ pub(crate) struct Subscribe {
     pub(crate) since: Option<Duration>,
 
     /// Begin with the last N messages
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = number(0..=u64::MAX))]
     pub(crate) last: Option<u64>,
 
     /// Print the messages that the agent has now, and exit
@@ -298,7 +305,7 @@ pub(crate) struct Subscribe {
 
     /// Run the program for up to N messages at a time
     #[arg(long, value_name = "N", default_value_t = 1, requires = "exec")]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
+    #[arg(value_parser = number::<u16>(1..=256))]
     pub(crate) parallel: u16,
 
     #[command(flatten)]
@@ -358,10 +365,11 @@ pub(crate) struct Locks {
 #[derive(Args)]
 pub(crate) struct MessageArgs {
     /// Text to send [default: each line of stdin is a message]
+    #[arg(allow_negative_numbers = true)]
     pub(crate) text: Option<String>,
 
     /// Send this file as one message, whatever it contains; - is stdin
-    #[arg(long, value_name = "FILE", conflicts_with = "text")]
+    #[arg(long, value_name = "FILE", conflicts_with = "text", value_parser = path_or_stdin())]
     pub(crate) file: Option<PathBuf>,
 
     /// Name of the message: a later command with the same id sends nothing, and gets the same answer
@@ -369,7 +377,7 @@ pub(crate) struct MessageArgs {
     pub(crate) id: Option<String>,
 
     /// Exit code if a message may or may not arrive; any other failure then means that it was not sent
-    #[arg(long, value_name = "CODE")]
+    #[arg(long, value_name = "CODE", value_parser = number(0..=u8::MAX))]
     pub(crate) unknown_exit_code: Option<u8>,
 
     #[command(flatten)]
@@ -390,7 +398,7 @@ An agent keeps the last 10,000 messages in memory and fetches them from the othe
 restart. With --data-dir and --durable they are also on disk and survive a restart of all agents.")]
 pub(crate) struct Deliveries {
     /// Start at this position, or at the oldest message that the agent still has [default: the next message; with --once, the oldest]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", value_parser = number(1..=u64::MAX))]
     pub(crate) from: Option<u64>,
 
     /// Print the messages that the agent has now, and exit
@@ -420,7 +428,7 @@ Examples:
       only if they are off for good, or two groups will grant the same locks")]
 pub(crate) struct Force {
     /// Members that are switched off for good, separated by commas
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true, value_parser = item)]
     pub(crate) dead: Vec<String>,
 
     /// Continue even if something answers at the address of a --dead member; only if another machine has that
@@ -452,6 +460,7 @@ is not needed for a machine that another one has replaced.")]
 pub(crate) struct Forget {
     /// Names of the dead or stopped agents
     #[arg(value_name = "NAME", required_unless_present = "dead")]
+    #[arg(value_delimiter = ',', value_parser = item)]
     pub(crate) names: Vec<String>,
 
     /// Forget all dead agents, instead of NAME
@@ -483,7 +492,7 @@ pub(crate) struct Resize {
 
 /// Parses the argument of `resize`.
 fn size(text: &str) -> Result<u32, String> {
-    let size = text.parse().ok().filter(|size| (SIZE_MIN..=MEMBERS_MAX).contains(size));
+    let size = whole(text).filter(|size| (SIZE_MIN..=MEMBERS_MAX).contains(size));
     size.map(|size: usize| size as u32).ok_or_else(|| {
         format!(
             "use a number of members from {SIZE_MIN} to {MEMBERS_MAX}; all other agents observe"
@@ -493,10 +502,26 @@ fn size(text: &str) -> Result<u32, String> {
 
 /// Parses the argument of `publish --wait`. 0 stands for all nodes.
 fn audience(text: &str) -> Result<u64, String> {
-    match text.parse() {
-        Ok(nodes) if nodes > 0 => Ok(nodes),
-        _ if text == "all" => Ok(0),
+    match whole(text) {
+        Some(nodes) if nodes > 0 => Ok(nodes),
+        _ if text.trim().eq_ignore_ascii_case("all") => Ok(0),
         _ => Err("use a number of agents, at least 1, or `all`".into()),
+    }
+}
+
+/// Parses the argument of `--file`.
+fn path_or_stdin() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(|path| match path.to_str() {
+        Some("-") => Ok(path),
+        _ => check_path(&path, Path::new("")).map(|()| path),
+    })
+}
+
+/// Parses the argument of `--agent`. The client checks a host when it connects.
+fn agent_address(text: &str) -> Result<String, String> {
+    match socket_path(text) {
+        Some(path) => check_path(path, Path::new("")).map(|()| text.into()),
+        None => Ok(text.trim().into()),
     }
 }
 
@@ -505,6 +530,7 @@ fn audience(text: &str) -> Result<u64, String> {
 pub(crate) struct AgentTarget {
     #[arg(long = "agent", value_name = "HOST:PORT|PATH", default_value = "127.0.0.1:7464")]
     #[arg(help = "Agent to use: its address, or the path of its socket [env: ROUNDELAY_AGENT]")]
+    #[arg(value_parser = agent_address)]
     pub(crate) address: String,
 
     #[command(flatten)]

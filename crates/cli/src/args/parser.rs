@@ -9,14 +9,11 @@ use super::{
         Deliveries, Get, Jobs, Lock, Locks, Members, MessageArgs, Publish, Set, Subscribe, Unlock,
         WatchArgs,
     },
-    help,
+    help, tips,
 };
 use crate::config;
-use clap::{
-    Args as _, CommandFactory as _, FromArgMatches as _,
-    error::{ContextKind, ContextValue, ErrorKind},
-};
-use roundelay_program::{Usage, output};
+use clap::{Args as _, CommandFactory as _, FromArgMatches as _, error::ErrorKind};
+use roundelay_program::{Usage, args::lenient, output};
 use std::{
     env,
     ffi::OsString,
@@ -79,27 +76,19 @@ fn parser_for(command: Option<&OsString>) -> clap::Command {
 }
 
 fn parse_with(parser: clap::Command, line: &[OsString]) -> Result<Command, clap::Error> {
-    let mut matches = parser.try_get_matches_from(line).or_else(|error| match error.kind() {
-        ErrorKind::DisplayVersion => Err(error),
-        _ => help::command().try_get_matches_from(line).map_err(|error| with_tip(error, line)),
+    let mut matches = all_lenient(parser).try_get_matches_from(line).or_else(|error| {
+        if error.kind() == ErrorKind::DisplayVersion && line.len() == 2 {
+            return Err(error);
+        }
+
+        let mut whole = all_lenient(help::command());
+        whole.try_get_matches_from_mut(line).map_err(|error| tips::improve(error, &whole, line))
     })?;
     Ok(Cli::from_arg_matches_mut(&mut matches)?.command)
 }
 
-/// Explains the usual mistake with `lock`: flock(1) takes its command without `--`.
-fn with_tip(mut error: clap::Error, line: &[OsString]) -> clap::Error {
-    let is_lock = line.get(1).is_some_and(|word| word == "lock");
-    let lacks_separator = is_lock && !line.iter().any(|word| word == "--");
-
-    if lacks_separator
-        && error.kind() == ErrorKind::UnknownArgument
-        && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg)
-        && !word.starts_with('-')
-    {
-        let tip = format!("to run it as the command, put '--' before '{word}'");
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
-    error
+fn all_lenient(command: clap::Command) -> clap::Command {
+    command.mut_args(lenient).mut_subcommands(all_lenient)
 }
 
 #[cfg(test)]
@@ -119,19 +108,5 @@ mod tests {
             };
             assert_eq!(flags(&parser_for(Some(&name.into()))), flags(&whole), "{name}");
         }
-    }
-
-    #[test]
-    fn command_without_separator_gets_a_tip() {
-        let error = |line: &str| {
-            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-            parse(&words).err().unwrap().to_string()
-        };
-
-        assert!(
-            error("roundelay lock a ./backup.sh --full").contains("put '--' before './backup.sh'")
-        );
-        assert!(!error("roundelay lock a b -- true").contains("as the command"));
-        assert!(!error("roundelay lock a --trie").contains("as the command"));
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use roundelay_client::streams::subscription_name;
-use roundelay_program::args::duration;
+use roundelay_program::args::{duration, number, path};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
@@ -14,10 +14,11 @@ pub(crate) struct Receive {
 
     /// Directory in which --as keeps its progress [default: ~/.local/state/roundelay]
     #[arg(long, value_name = "DIR", env = "ROUNDELAY_STATE_DIR", hide_env_values = true)]
+    #[arg(value_parser = path())]
     pub(crate) state_dir: Option<PathBuf>,
 
     /// Exit after N messages
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", value_parser = number(1..=u64::MAX))]
     pub(crate) count: Option<u64>,
 
     /// Write only the bytes of each message, with nothing between them
@@ -25,7 +26,7 @@ pub(crate) struct Receive {
     pub(crate) raw: bool,
 
     /// Write each message to a new file in this directory, and print its path
-    #[arg(long, value_name = "DIR", conflicts_with = "exec")]
+    #[arg(long, value_name = "DIR", conflicts_with = "exec", value_parser = path())]
     pub(crate) save: Option<PathBuf>,
 
     #[command(flatten)]
@@ -36,7 +37,7 @@ pub(crate) struct Receive {
 #[derive(Default, Args)]
 pub(crate) struct Handle {
     /// Run this program for each event, without a shell
-    #[arg(long, value_name = "PROGRAM")]
+    #[arg(long, value_name = "PROGRAM", value_parser = path())]
     pub(crate) exec: Option<PathBuf>,
 
     /// Stop the program if one run takes longer
@@ -45,6 +46,7 @@ pub(crate) struct Handle {
 
     /// Repeat a failed run up to N times, after 1s, 2s, 4s and so on
     #[arg(long, value_name = "N", default_value_t = 0, requires = "exec")]
+    #[arg(value_parser = number(0..=u32::MAX))]
     pub(crate) retries: u32,
 
     /// What to do when the last run for a message has failed

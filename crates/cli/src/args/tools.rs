@@ -3,7 +3,7 @@
 use super::client::Call;
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
-use roundelay_program::args::OutputArgs;
+use roundelay_program::args::{OutputArgs, path};
 use std::path::PathBuf;
 
 #[derive(Args)]
@@ -87,7 +87,7 @@ Examples:
   roundelay config show --config new.toml      check new.toml before you use it")]
     Show {
         /// File to read instead of the default one
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", value_parser = path())]
         config: Option<PathBuf>,
 
         #[command(flatten)]
@@ -125,7 +125,7 @@ pub(crate) struct Manual {
     pub(crate) command: Vec<String>,
 
     /// Write the pages of all commands to this directory, which is created if needed
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
 }
 
@@ -149,7 +149,7 @@ key and trusts both, and reads the file again every ten seconds:
   3. new.key alone                       when every machine has step 2")]
     Generate {
         /// File to write; an existing file is never overwritten
-        #[arg(value_name = "FILE", default_value = "group.key")]
+        #[arg(value_name = "FILE", default_value = "group.key", value_parser = path())]
         file: PathBuf,
     },
 }

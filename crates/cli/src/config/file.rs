@@ -2,6 +2,7 @@
 
 use roundelay_program::{
     Usage,
+    args::check_path,
     files::{self, ParseError},
 };
 use std::{
@@ -30,6 +31,8 @@ pub(super) struct File {
 pub(super) struct Line {
     pub(super) key: String,
     pub(super) values: Vec<String>,
+    /// Whether the value is `true` or `false`, without quotes.
+    pub(super) is_boolean: bool,
     /// The position of the key: `file:line:column`.
     pub(super) key_at: String,
     /// The position of the value.
@@ -45,6 +48,8 @@ impl File {
             env::var_os("ROUNDELAY_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from)
         });
         if let Some(path) = named {
+            check_path(&path, Path::new(""))
+                .map_err(|why| Usage(format!("cannot read the settings: {why}")))?;
             return Self::read(path);
         }
 
@@ -78,7 +83,8 @@ impl File {
 fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
-        ParseError::at(text, at, error.message().replace('\n', "; "))
+        let cause = error.message().replace('\n', "; ");
+        ParseError::at(text, at, format!("{cause}; a setting looks like lease = \"5s\""))
     })?;
 
     let mut lines = BTreeMap::new();
@@ -92,12 +98,14 @@ fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
         let value_at = value.span().start;
         let key = key.get_ref().to_string();
         let Some(values) = values(value.get_ref()) else {
-            let kinds = "a string, a whole number, true, false, or a list of strings";
+            let kinds = "a string, a number, true, false, or a list of strings";
             let reason = format!("the value of {key} must be {kinds}");
             return Err(ParseError::at(text, value_at, reason));
         };
 
-        let line = Line { key, values, key_at: place(key_at), value_at: place(value_at) };
+        let is_boolean = value.get_ref().is_bool();
+        let line =
+            Line { key, values, is_boolean, key_at: place(key_at), value_at: place(value_at) };
         lines.insert(key_at, line);
     }
     Ok(lines.into_values().collect())
@@ -114,6 +122,7 @@ fn single(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
         DeValue::Integer(number) => Some(number.to_string()),
+        DeValue::Float(number) => Some(number.to_string()),
         DeValue::Boolean(is_on) => Some(is_on.to_string()),
         _ => None,
     }
@@ -143,7 +152,7 @@ mod tests {
         for (text, line, column, reason) in [
             ("name = ", 1, 8, ""),
             ("a = 1\na = 2\n", 2, 1, "duplicate"),
-            ("name = \"a\"\nlease = 1.5\n", 2, 9, "the value of lease must be"),
+            ("name = \"a\"\nlease = 00:00:05\n", 2, 9, "the value of lease must be"),
             ("\n[agent]\nname = \"a\"\n", 2, 1, "the value of agent must be"),
             ("join = [[]]", 1, 8, "the value of join"),
         ] {

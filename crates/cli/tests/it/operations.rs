@@ -2,6 +2,7 @@
 
 mod absent;
 mod access;
+mod arguments;
 mod background;
 mod bootstrap;
 mod certificates;

@@ -1,6 +1,6 @@
 //! The address of an agent, as clients name it: a host with a port, or the path of a socket.
 
-use super::{Address, is_url};
+use super::{Address, has_directory, is_url};
 use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -43,8 +43,8 @@ pub fn socket_path(address: &str) -> Option<&Path> {
     }
 
     let path = Path::new(address);
-    let is_path = address.contains('/') || path.extension().is_some_and(|ending| ending == "sock");
-    (is_path && !is_url(address)).then_some(path)
+    let has_ending = path.extension().is_some_and(|ending| ending == "sock") && !is_url(address);
+    (has_directory(address) || has_ending).then_some(path)
 }
 
 /// Whether this is 127.0.0.1 or `::1`. An agent with a key serves local programs only there.
@@ -65,7 +65,9 @@ mod tests {
         for (text, path) in [("unix:a", "a"), ("unix:/run/a", "/run/a"), ("unix:///a", "/a")] {
             assert_eq!(socket_path(text), Some(Path::new(path)));
         }
-        for text in ["web1", "unix", "unix:7464", "a.sock:1", "[::1]:1", "http://web1:7464/"] {
+        for text in
+            ["web1", "unix", "unix:7464", "a.sock:1", "[::1]:1", "a:1/", "http://web1:7464/"]
+        {
             assert_eq!(socket_path(text), None, "{text}");
         }
     }

@@ -1,8 +1,8 @@
 //! The command line of `roundelay bench`.
 
-use crate::bench::assertion::Assertion;
+use crate::{args::page_file, bench::assertion::Assertion};
 use clap::{Args, Subcommand, ValueEnum};
-use roundelay_program::args::{OutputArgs, Security, duration};
+use roundelay_program::args::{OutputArgs, Security, duration, item, number, path, whole};
 use std::{path::PathBuf, time::Duration};
 
 #[derive(Debug, Subcommand)]
@@ -54,7 +54,7 @@ fn with_fields(help: &str, fields: &[&str]) -> String {
 pub struct Members {
     /// Number of nodes, each in its own process
     #[arg(long, value_name = "N", default_value_t = 3, conflicts_with = "group")]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=33))]
+    #[arg(value_parser = number::<u16>(1..=33))]
     pub nodes: u16,
 
     /// Run all nodes in this process, each on its own thread
@@ -62,11 +62,12 @@ pub struct Members {
     pub in_process: bool,
 
     /// Run only this node of --group, counted from 1, and print its figures as a JSON object
-    #[arg(long, value_name = "K", requires = "group")]
+    #[arg(long, value_name = "K", requires = "group", value_parser = number(0..=usize::MAX))]
     pub node: Option<usize>,
 
     /// Addresses of all nodes, separated by commas; pass the same list to every node
     #[arg(long, value_name = "HOST:PORT,…", requires = "node", value_delimiter = ',')]
+    #[arg(value_parser = item)]
     pub group: Vec<String>,
 
     #[command(flatten)]
@@ -93,7 +94,7 @@ pub struct ReportArgs {
     pub assertions: Vec<Assertion>,
 
     /// Write a page with the figures and a chart to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = page_file())]
     pub html: Option<PathBuf>,
 
     /// Do not show progress
@@ -139,7 +140,7 @@ pub struct BenchLock {
 
     /// Number of clients per node
     #[arg(long, value_name = "N", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(value_parser = number::<u16>(1..=1000))]
     pub clients: u16,
 
     /// How long a client holds the lock [default: not at all]
@@ -184,25 +185,25 @@ pub struct BenchMulticast {
 
     /// Size of a message in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 64)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=(16 << 20)))]
+    #[arg(value_parser = number::<u32>(1..=16 << 20))]
     pub size: u32,
 
     /// Number of nodes that send, starting with the first; 0 means all
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = number(0..=u16::MAX))]
     pub senders: u16,
 
     /// Number of messages that a sender has in flight
     #[arg(long, value_name = "N", default_value_t = 256)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(value_parser = number(1..=u32::MAX))]
     pub window: u32,
 
     /// Number of messages per sender, including the warm-up
     #[arg(long, value_name = "N", default_value_t = 50_000)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_parser = number::<u64>(1..=1_000_000_000_000))]
     pub count: u64,
 
     /// Number of messages per sender before the measurement [default: a tenth of --count]
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = number(0..=u64::MAX))]
     pub warmup: Option<u64>,
 
     #[command(flatten)]
@@ -239,11 +240,11 @@ flight; and a burst from one node. It checks that every rumor reaches every node
 pub struct BenchGossip {
     /// Number of nodes, all in this process
     #[arg(long, value_name = "N", default_value_t = 32)]
-    #[arg(value_parser = clap::value_parser!(u16).range(2..=256))]
+    #[arg(value_parser = number::<u16>(2..=256))]
     pub nodes: u16,
 
     /// Number of threads that the nodes share [default: one per core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
+    #[arg(long, value_name = "N", value_parser = number::<u16>(1..=64))]
     pub threads: Option<u16>,
 
     /// How the nodes are connected
@@ -252,16 +253,16 @@ pub struct BenchGossip {
 
     /// Neighbors per node: an even number for a regular graph, a maximum for a tree
     #[arg(long, value_name = "N", default_value_t = 4)]
-    #[arg(value_parser = clap::value_parser!(u16).range(2..=32))]
+    #[arg(value_parser = number::<u16>(2..=32))]
     pub degree: u16,
 
     /// Seed of the random graph
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = number(0..=u64::MAX))]
     pub seed: u64,
 
     /// Size of a rumor in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 64)]
-    #[arg(value_parser = clap::value_parser!(u32).range(8..=(64 << 10)))]
+    #[arg(value_parser = number::<u32>(8..=64 << 10))]
     pub size: u32,
 
     /// Encrypt all traffic, with a group key that is created for this run
@@ -278,7 +279,7 @@ pub struct BenchGossip {
 
     /// Number of rumors that different nodes publish one at a time
     #[arg(long, value_name = "N", default_value_t = 200)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(value_parser = number::<u32>(1..=100_000))]
     pub count: u32,
 
     /// Time between two of these rumors
@@ -287,7 +288,7 @@ pub struct BenchGossip {
 
     /// Number of rumors in flight during the closed loop
     #[arg(long, value_name = "N", default_value_t = 64)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=65_536))]
+    #[arg(value_parser = number::<u32>(1..=65_536))]
     pub window: u32,
 
     /// How long to run the closed loop
@@ -296,7 +297,7 @@ pub struct BenchGossip {
 
     /// Number of rumors in the burst
     #[arg(long, value_name = "N", default_value_t = 1000)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=50_000))]
+    #[arg(value_parser = number::<u32>(1..=50_000))]
     pub burst: u32,
 
     #[command(flatten)]
@@ -316,22 +317,22 @@ one delivers each of them once, unchanged and in order. Then it measures single 
 pub struct BenchAgent {
     /// Number of agents
     #[arg(long, value_name = "N", default_value_t = 3)]
-    #[arg(value_parser = clap::value_parser!(u16).range(2..=33))]
+    #[arg(value_parser = number::<u16>(2..=33))]
     pub nodes: u16,
 
     /// Size of a message in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 64)]
-    #[arg(value_parser = clap::value_parser!(u32).range(8..=(1 << 20)))]
+    #[arg(value_parser = number::<u32>(8..=1 << 20))]
     pub size: u32,
 
     /// Number of messages in each stream
     #[arg(long, value_name = "N", default_value_t = 100_000)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    #[arg(value_parser = number::<u64>(1..=10_000_000))]
     pub count: u64,
 
     /// Number of single calls of each kind
     #[arg(long, value_name = "N", default_value_t = 2000)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(value_parser = number(1..=u32::MAX))]
     pub calls: u32,
 
     #[command(flatten)]
@@ -351,22 +352,22 @@ measures the processor time of the members, and checks that no client loses its 
 pub struct BenchHolds {
     /// Number of members
     #[arg(long, value_name = "N", default_value_t = 3)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=33))]
+    #[arg(value_parser = number::<u16>(1..=33))]
     pub nodes: u16,
 
     /// Number of observers
     #[arg(long, value_name = "N", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(value_parser = number::<u16>(1..=1000))]
     pub observers: u16,
 
     /// Number of holds
     #[arg(long, value_name = "N", default_value_t = 1000)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=50_000))]
+    #[arg(value_parser = number::<u32>(1..=50_000))]
     pub holds: u32,
 
     /// Duration of the measurement; a hold expires after 10 seconds without a renewal
     #[arg(long, value_name = "N", default_value_t = 15)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(value_parser = number(1..=u32::MAX))]
     pub seconds: u32,
 
     #[command(flatten)]
@@ -389,11 +390,11 @@ that a lock stays exclusive, that a job runs once per period, and that subscribe
 pub struct BenchFleet {
     /// Number of agents that start together
     #[arg(long, value_name = "N", default_value_t = 30)]
-    #[arg(value_parser = clap::value_parser!(u16).range(10..=2000))]
+    #[arg(value_parser = number::<u16>(10..=2000))]
     pub agents: u16,
 
     /// Keep the output of the agents in this directory, one file each
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub logs: Option<PathBuf>,
 
     #[command(flatten)]
@@ -402,8 +403,8 @@ pub struct BenchFleet {
 
 /// Parses a duration, which may also be given in microseconds.
 fn hold_time(text: &str) -> Result<Duration, String> {
-    match text.strip_suffix("us").map(str::parse::<u32>) {
-        Some(Ok(micros @ 1..)) => Ok(Duration::from_micros(micros.into())),
+    match text.trim().strip_suffix("us").and_then(whole::<u32>) {
+        Some(micros @ 1..) => Ok(Duration::from_micros(micros.into())),
         _ => duration(text).map_err(|reason| reason.replace("500ms", "100us, 500ms")),
     }
 }

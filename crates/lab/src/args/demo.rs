@@ -2,7 +2,7 @@
 
 use clap::Args;
 use roundelay_program::{
-    args::{OutputArgs, duration, lease},
+    args::{OutputArgs, duration, lease, number, path},
     files::{ParseError, Peers},
 };
 use std::{path::PathBuf, time::Duration};
@@ -23,7 +23,7 @@ Press Enter, or Next in the browser, to continue the tour. Without a terminal, o
 Exit code 0 means that every guarantee held.")]
 pub struct Demo {
     /// Number of agents
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..=33))]
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = number::<u16>(2..=33))]
     pub nodes: u16,
 
     /// How long to run [default: until Ctrl-C; without a terminal 10s; with --tour until it ends]
@@ -35,7 +35,7 @@ pub struct Demo {
     pub tour: bool,
 
     /// Record each agent to a file in this directory, for `roundelay sim replay`
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = path())]
     pub record: Option<PathBuf>,
 
     /// Show the group in a browser
@@ -65,11 +65,11 @@ pub struct DemoNode {
     pub lease: Duration,
 
     /// Directory of the counter, the ledger and the data of all nodes
-    #[arg(long)]
+    #[arg(long, value_parser = path())]
     pub dir: PathBuf,
 
     /// File to record to
-    #[arg(long)]
+    #[arg(long, value_parser = path())]
     pub record: Option<PathBuf>,
 
     /// Work slowly enough for people to follow

@@ -2,11 +2,16 @@
 
 mod gossip;
 
+use crate::args::page_file;
 use clap::{Args, Subcommand, ValueEnum};
 pub use gossip::Gossip;
-use roundelay_program::args::OutputArgs;
+use roundelay_program::args::{OutputArgs, check_path, number, path, whole};
 use roundelay_sim::{Selection, scenario::Protocols};
-use std::{ops::Range, path::PathBuf, time::Duration};
+use std::{
+    ops::{Range, RangeInclusive},
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = "\
@@ -69,7 +74,7 @@ time going down and arrows for messages. The log contains the texts of all messa
 Exit codes: 0 success; 1 a recording could not be replayed to its end; 2 a file could not be read.")]
 pub struct Export {
     /// Recordings, one per node
-    #[arg(value_name = "FILE", required = true)]
+    #[arg(value_name = "FILE", required = true, value_parser = path())]
     pub files: Vec<PathBuf>,
 }
 
@@ -105,7 +110,7 @@ whole script language.
 Exit codes: 0 all guarantees held; 1 a guarantee was violated; 2 invalid usage or script.")]
 pub struct Story {
     /// Name of a story, or a file with a script [default: list the stories]
-    #[arg(value_name = "STORY")]
+    #[arg(value_name = "STORY", value_parser = story)]
     pub name: Option<String>,
 
     /// Leave out this rule of a protocol, to see what goes wrong
@@ -113,7 +118,7 @@ pub struct Story {
     pub without: Option<String>,
 
     /// Write a page with a space-time diagram to this file
-    #[arg(long, value_name = "FILE", requires = "name")]
+    #[arg(long, value_name = "FILE", requires = "name", value_parser = page_file())]
     pub html: Option<PathBuf>,
 
     #[command(flatten)]
@@ -134,19 +139,19 @@ At any step, select a member to kill, freeze or disconnect it. The address of th
 run. `make lecture` builds the same page as a folder for a web server.")]
 pub struct Play {
     /// Name of a story, or a file with a script [default: the first lesson]
-    #[arg(value_name = "STORY")]
+    #[arg(value_name = "STORY", value_parser = story)]
     pub story: Option<String>,
 
     /// Begin with the random story of this seed [default: 1]
-    #[arg(long, value_name = "S")]
+    #[arg(long, value_name = "S", value_parser = number(0..=u64::MAX))]
     pub seed: Option<u64>,
 
     /// Number of members in the random story [default: 5]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(2..=9))]
+    #[arg(long, value_name = "N", value_parser = number::<u16>(2..=9))]
     pub nodes: Option<u16>,
 
     /// Port on this machine; 0 chooses a free one
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
+    #[arg(long, value_name = "PORT", default_value_t = 0, value_parser = number(0..=u16::MAX))]
     pub port: u16,
 
     /// Open the page in a browser
@@ -169,7 +174,7 @@ as similar as possible.
 Exit codes: 0 no violation; 1 a guarantee was violated; 2 invalid usage.")]
 pub struct Run {
     /// Seed that determines the whole run
-    #[arg(long, value_name = "S")]
+    #[arg(long, value_name = "S", value_parser = number(0..=u64::MAX))]
     pub seed: u64,
 
     #[command(flatten)]
@@ -192,7 +197,7 @@ pub struct Run {
     pub quiet: bool,
 
     /// Write a page with the results and a space-time diagram to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = page_file())]
     pub html: Option<PathBuf>,
 
     #[command(flatten)]
@@ -225,7 +230,7 @@ pub struct Sweep {
     pub selection: SelectionArgs,
 
     /// Number of runs at the same time [default: one per CPU core]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    #[arg(long, value_name = "N", value_parser = number::<u16>(1..=1024))]
     pub jobs: Option<u16>,
 
     /// Go on after a seed fails, and list all that do, without reducing their runs
@@ -233,7 +238,7 @@ pub struct Sweep {
     pub keep_going: bool,
 
     /// Write a page with the work, the faults and the checked guarantees to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = page_file())]
     pub html: Option<PathBuf>,
 
     #[command(flatten)]
@@ -257,7 +262,7 @@ Exit codes: 0 same reactions, all guarantees held; 1 a difference or a violated 
 usage or a file that cannot be read.")]
 pub struct Replay {
     /// Recordings, one per node
-    #[arg(value_name = "FILE", required = true)]
+    #[arg(value_name = "FILE", required = true, value_parser = path())]
     pub files: Vec<PathBuf>,
 
     /// Print every input and the node's reaction
@@ -282,11 +287,11 @@ the calls from observers to members.
 Exit codes: 0 both members were replaced; 1 one was not; 2 invalid usage; 130 interrupted.")]
 pub struct Fleet {
     /// Number of machines
-    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(MACHINES))]
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = number(MACHINES))]
     pub machines: u32,
 
     /// Seed that determines the whole run
-    #[arg(long, value_name = "S", default_value_t = 1)]
+    #[arg(long, value_name = "S", default_value_t = 1, value_parser = number(0..=u64::MAX))]
     pub seed: u64,
 
     #[command(flatten)]
@@ -294,8 +299,7 @@ pub struct Fleet {
 }
 
 /// The sizes of a simulated fleet. The time of a run grows with their square.
-#[expect(clippy::cast_possible_wrap, reason = "a small constant")]
-const MACHINES: Range<i64> = roundelay_sim::fleet::MACHINES_MIN as i64..20_001;
+const MACHINES: RangeInclusive<u32> = roundelay_sim::fleet::MACHINES_MIN as u32..=20_000;
 
 /// Flags that restrict the random scenarios.
 #[derive(Debug, Args)]
@@ -305,7 +309,7 @@ pub struct SelectionArgs {
     pub protocol: Vec<ProtocolArg>,
 
     /// Number of nodes [default: chosen by the seed]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=33))]
+    #[arg(long, value_name = "N", value_parser = number::<u16>(1..=33))]
     pub nodes: Option<u16>,
 }
 
@@ -334,11 +338,16 @@ impl SelectionArgs {
     }
 }
 
+/// Parses the name of a story, which may be a path.
+fn story(text: &str) -> Result<String, String> {
+    check_path(Path::new(text), Path::new("")).map(|()| text.into())
+}
+
 /// Parses a range like `0..1000`.
 fn seeds(text: &str) -> Result<Range<u64>, String> {
     let invalid = || format!("{text:?} is not a range of seeds; write it like 0..10000");
     let (start, end) = text.split_once("..").ok_or_else(invalid)?;
-    let number = |text: &str| text.parse::<u64>().map_err(|_| invalid());
+    let number = |text: &str| whole::<u64>(text).ok_or_else(invalid);
     match number(start)?..number(end)? {
         range if range.is_empty() => {
             Err(format!("{text} contains no seed; write it like 0..10000"))

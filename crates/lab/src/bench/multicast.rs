@@ -101,7 +101,7 @@ impl Benchmark for TotalOrder {
         let mut before = Cost::default();
         let mut began = 0;
         let mut now = 0;
-        let mut in_flight = VecDeque::with_capacity(self.window as usize);
+        let mut in_flight = VecDeque::new();
         while order.got < total {
             while unsent > 0 && in_flight.len() < self.window as usize {
                 in_flight.push_back(now_ns());

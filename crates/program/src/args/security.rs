@@ -1,5 +1,6 @@
 //! The flags for keys and certificates.
 
+use super::path;
 use clap::Args;
 use roundelay::{Builder, Credentials};
 use std::path::PathBuf;
@@ -8,19 +9,20 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, Args)]
 pub struct Keys {
     /// Key from `roundelay key generate`
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub group_key: Option<PathBuf>,
 
     /// Authority to trust instead of a key (PEM)
     #[arg(long, value_name = "FILE", requires = "cert", conflicts_with = "group_key")]
+    #[arg(value_parser = path())]
     pub ca: Option<PathBuf>,
 
     /// With --ca: certificate for the name of this machine
-    #[arg(long, value_name = "FILE", requires = "cert_key")]
+    #[arg(long, value_name = "FILE", requires = "cert_key", value_parser = path())]
     pub cert: Option<PathBuf>,
 
     /// With --ca: private key of the certificate
-    #[arg(long, value_name = "FILE", requires = "ca")]
+    #[arg(long, value_name = "FILE", requires = "ca", value_parser = path())]
     pub cert_key: Option<PathBuf>,
 }
 

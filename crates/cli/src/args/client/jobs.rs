@@ -8,7 +8,7 @@ use roundelay::{
     calendar::{Calendar, CalendarError, Zone},
 };
 use roundelay_client::api::jobs::job_name;
-use roundelay_program::args::period;
+use roundelay_program::args::{number, period};
 use std::{num::NonZeroU32, time::Duration};
 
 #[derive(Args)]
@@ -46,11 +46,13 @@ pub(crate) struct JobFlags {
     pub(crate) name: Option<LockName>,
 
     /// Allow N failed runs per scheduled time, on all machines together; each machine tries only once [default: no limit]
-    #[arg(long, value_name = "N", value_parser = attempts, requires = "is_job")]
+    #[arg(long, value_name = "N", requires = "is_job")]
+    #[arg(value_parser = number(NonZeroU32::MIN..=NonZeroU32::MAX))]
     pub(crate) attempts: Option<NonZeroU32>,
 
     /// Exit code if the job is not due, or paused
     #[arg(long, value_name = "CODE", default_value_t = 0, requires = "is_job")]
+    #[arg(value_parser = number(0..=u8::MAX))]
     pub(crate) skipped_exit_code: u8,
 
     /// Print nothing if the job is not due, or paused, so that cron sends no mail
@@ -125,8 +127,4 @@ fn zone(text: &str) -> Result<Zone, CalendarError> {
 
 fn max_delay(text: &str) -> Result<Duration, &'static str> {
     period(text).or(Err("use a time from 1s to 366d, such as 30m or 4h"))
-}
-
-fn attempts(text: &str) -> Result<NonZeroU32, &'static str> {
-    text.parse().or(Err("use a whole number from 1"))
 }

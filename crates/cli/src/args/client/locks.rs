@@ -8,10 +8,8 @@ use roundelay::{
     holds::{HoldId, Note, TTLS},
 };
 use roundelay_client::api::lock_name;
-use roundelay_program::args::{Format, duration, period, time};
+use roundelay_program::args::{Format, duration, number, period, time};
 use std::{ffi::OsString, time::Duration};
-
-const PERMITS: i64 = PERMITS_MAX as i64;
 
 /// The flags of `lock` that make sense only with a command.
 const FOR_COMMANDS: [&str; 7] =
@@ -42,7 +40,7 @@ pub(crate) struct Lock {
     pub(crate) shared: bool,
 
     /// Allow up to N holders; all must pass the same N
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=PERMITS))]
+    #[arg(long, value_name = "N", value_parser = number(1..=PERMITS_MAX))]
     pub(crate) permits: Option<u16>,
 
     /// Release the lock as soon as COMMAND exits.
@@ -79,11 +77,11 @@ pub(crate) struct Lock {
     pub(crate) renew: Option<HoldId>,
 
     /// Exit code if the lock is not available
-    #[arg(long, value_name = "CODE", default_value_t = 75)]
+    #[arg(long, value_name = "CODE", default_value_t = 75, value_parser = number(0..=u8::MAX))]
     pub(crate) conflict_exit_code: u8,
 
     /// Exit code if the lock is lost while COMMAND runs, or before --renew
-    #[arg(long, value_name = "CODE", default_value_t = 76)]
+    #[arg(long, value_name = "CODE", default_value_t = 76, value_parser = number(0..=u8::MAX))]
     pub(crate) lost_exit_code: u8,
 
     /// Print events on stderr as text for people, or as one JSON object per line; the result of --detach
@@ -134,6 +132,7 @@ pub(crate) struct Unlock {
 
     /// Stop only the holder with this fencing token, which `roundelay locks` shows, and not the next one
     #[arg(long, value_name = "N", requires = "breaks", conflicts_with = "id")]
+    #[arg(value_parser = number(0..=u64::MAX))]
     pub(crate) fence: Option<u64>,
 
     #[command(flatten)]
@@ -171,7 +170,7 @@ fn ttl(text: &str) -> Result<Duration, String> {
 }
 
 fn hold_id(text: &str) -> Result<HoldId, String> {
-    text.parse().map_err(|error| {
+    text.trim().parse().map_err(|error| {
         format!("{error}; use the one that `roundelay lock --detach` has printed, or see `roundelay locks`")
     })
 }

@@ -1,7 +1,8 @@
 //! The command line of `roundelay sim gossip`.
 
+use crate::args::page_file;
 use clap::{Args, Parser};
-use roundelay_program::args::{OutputArgs, duration};
+use roundelay_program::args::{OutputArgs, decimal, duration, item, lenient, number, path};
 use roundelay_sim::gossip::{Links, NODES_MAX, Options, Strategy};
 use std::{ffi::OsString, ops::RangeInclusive, path::PathBuf, str::FromStr, time::Duration};
 
@@ -43,7 +44,7 @@ Exit codes: 0 success; 1 with strategy tree or rumor, a node missed a rumor or n
 members; 2 invalid usage; 130 interrupted.")]
 pub struct Gossip {
     /// Number of nodes
-    #[arg(long, value_name = "N", default_value = "1000", value_parser = nodes)]
+    #[arg(long, value_name = "N", default_value = "1000", value_parser = number(2..=NODES_MAX))]
     pub nodes: u32,
 
     /// How rumors spread: one or more names, separated by commas, or all
@@ -51,11 +52,11 @@ pub struct Gossip {
     pub strategy: Strategies,
 
     /// For rumor, coin and counter: how long nodes keep spreading a rumor; larger is longer
-    #[arg(long, value_name = "K", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, value_name = "K", default_value_t = 4, value_parser = number::<u32>(1..=1000))]
     pub k: u32,
 
     /// Number of rumors
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = number::<u32>(1..=100_000))]
     pub rumors: u32,
 
     /// Time between two rumors
@@ -63,11 +64,11 @@ pub struct Gossip {
     pub every: Duration,
 
     /// Number of nodes that take turns publishing rumors [default: a different node for each rumor]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", value_parser = number(1..=u32::MAX))]
     pub senders: Option<u32>,
 
     /// Size of a rumor
-    #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = clap::value_parser!(u32).range(4..=1 << 20))]
+    #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = number::<u32>(4..=1 << 20))]
     pub payload: u32,
 
     /// Range of the latency; each link has its own value within it
@@ -103,7 +104,7 @@ pub struct Gossip {
     pub deaf: u32,
 
     /// Number of nodes that join just before the first rumor, all at once and through the same node
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = number(0..=u32::MAX))]
     pub join: u32,
 
     /// Share of nodes that leave or die each second while rumors are published, like 1%; as many new ones
@@ -116,15 +117,15 @@ pub struct Gossip {
     pub patience: Duration,
 
     /// Seed that determines the whole run
-    #[arg(long, value_name = "S", default_value_t = 1)]
+    #[arg(long, value_name = "S", default_value_t = 1, value_parser = number(0..=u64::MAX))]
     pub seed: u64,
 
     /// Write a report with charts to this file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = page_file())]
     pub html: Option<PathBuf>,
 
     /// Read options from this TOML file; flags take precedence
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     pub scenario: Option<PathBuf>,
 
     #[command(flatten)]
@@ -160,7 +161,7 @@ impl Gossip {
     /// Parses a scenario file together with the command line, which takes precedence.
     pub fn with_file(file: &str, flags: Vec<OsString>) -> Result<Self, String> {
         #[derive(Parser)]
-        #[command(no_binary_name = true, disable_help_flag = true)]
+        #[command(no_binary_name = true, disable_help_flag = true, mut_args = lenient)]
         struct Line {
             #[command(flatten)]
             gossip: Gossip,
@@ -209,10 +210,10 @@ impl FromStr for Strategies {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text == "all" {
+        if text.trim() == "all" {
             return Ok(Self(NAMES.map(str::to_owned).into()));
         }
-        let names: Vec<String> = text.split(',').map(str::to_owned).collect();
+        let names: Vec<String> = text.split(',').map(item).collect::<Result<_, _>>()?;
         match names.iter().find(|name| strategy_named(name, 1).is_none()) {
             Some(name) => {
                 Err(format!("unknown strategy {name:?}; use one of {}, or all", NAMES.join(", ")))
@@ -222,18 +223,12 @@ impl FromStr for Strategies {
     }
 }
 
-/// Parses a number of nodes, which may be written like `1_000_000`.
-fn nodes(text: &str) -> Result<u32, String> {
-    let digits = text.replace('_', "");
-    let nodes = digits.parse::<u32>().ok().filter(|nodes| (2..=NODES_MAX).contains(nodes));
-    nodes.ok_or_else(|| format!("{text:?} is not a number of nodes from 2 to {NODES_MAX}"))
-}
-
 /// Parses a fraction like `5%` or `0.05`, in millionths.
 #[expect(clippy::cast_sign_loss, reason = "it is at least zero")]
 fn fraction(text: &str) -> Result<u32, String> {
-    let (number, millionths) = text.strip_suffix('%').map_or((text, 1e6), |text| (text, 1e4));
-    let part = number.parse::<f64>().ok().map(|number| (number * millionths).round());
+    let (number, millionths) =
+        text.trim().strip_suffix('%').map_or((text, 1e6), |text| (text, 1e4));
+    let part = decimal(number).map(|number| (number * millionths).round());
     part.filter(|part| (0.0..1e6).contains(part))
         .map(|part| part as u32)
         .ok_or_else(|| format!("{text:?} is not a percentage below 100%; write it like 5%"))
@@ -244,8 +239,8 @@ fn latency(text: &str) -> Result<RangeInclusive<Duration>, String> {
     let Some((low, high)) = text.split_once("..") else {
         return duration(text).map(|time| time..=time);
     };
-    let unit = high.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let has_unit = low.ends_with(|c: char| c.is_ascii_alphabetic());
+    let unit = high.trim_start_matches(|c: char| !c.is_ascii_alphabetic());
+    let has_unit = low.contains(|c: char| c.is_ascii_alphabetic());
     let low = duration(&if has_unit { low.to_owned() } else { format!("{low}{unit}") })?;
     let high = duration(high)?;
     if low > high {

@@ -1,0 +1,115 @@
+//! The remedies for words that the parser takes for something else than the user means.
+
+use clap::{
+    Command, Error,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
+use std::ffi::OsString;
+
+/// Adds the remedy to an error about a line of the program `root`.
+pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error {
+    let words: Vec<String> = line.iter().map(|word| word.to_string_lossy().into()).collect();
+    let own: Vec<&str> = words.iter().map(String::as_str).take_while(|it| *it != "--").collect();
+    let Some(at) = unexpected(&error, &own) else { return error };
+
+    let word = own[at];
+    let previous = own[at.saturating_sub(1)];
+    let command = own.iter().skip(1).fold(root, |it, word| it.find_subcommand(word).unwrap_or(it));
+    let is_lock = command.get_name() == "lock";
+
+    let tip = if word.starts_with('-') && takes_value(command, previous) {
+        format!("to pass it as the value, write '{previous}={word}'")
+    } else if is_lock && !word.starts_with('-') && own.len() == words.len() {
+        // flock(1) takes its command without `--`.
+        format!("to run it as the command, put '--' before '{word}'")
+    } else if !is_lock && is_short(word) && command.get_positionals().next().is_some() {
+        format!("to pass it as a value, put all flags first, and then '--' before '{word}'")
+    } else if is_short(word) {
+        format!(
+            "flags begin with '--'; '{} -h' lists them",
+            command.get_bin_name().unwrap_or_default()
+        )
+    } else {
+        return error;
+    };
+
+    let mut improved = Error::new(ErrorKind::UnknownArgument).with_cmd(command);
+    improved.insert(ContextKind::InvalidArg, ContextValue::String(word.into()));
+    improved.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    improved.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));
+    improved
+}
+
+/// The position of the word that the parser could not place.
+fn unexpected(error: &Error, words: &[&str]) -> Option<usize> {
+    // Clap reads `-hello` as a row of short flags, and stops at the first one. It would print the help, and succeed.
+    let start = match (error.kind(), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::UnknownArgument, Some(ContextValue::String(start))) => start.as_str(),
+        (ErrorKind::DisplayHelp, _) => "-h",
+        (ErrorKind::DisplayVersion, _) => "-V",
+        _ => return None,
+    };
+    if !error.use_stderr() && words.iter().any(|word| asks_for_help(word)) {
+        return None;
+    }
+    words.iter().rposition(|word| *word == start || is_short(start) && word.starts_with(start))
+}
+
+/// Whether this word asks for the help or the version.
+pub(crate) fn asks_for_help(word: &str) -> bool {
+    ["-h", "-help", "--help", "-V", "--version"].contains(&word)
+}
+
+/// Whether a word looks like short flags.
+fn is_short(word: &str) -> bool {
+    word.starts_with('-') && !word.starts_with("--") && word != "-"
+}
+
+fn takes_value(command: &Command, word: &str) -> bool {
+    let mut flags = command.get_arguments().filter(|arg| arg.get_action().takes_values());
+    word.strip_prefix("--").is_some_and(|name| flags.any(|arg| arg.get_long() == Some(name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::args::parser::parse;
+    use std::ffi::OsString;
+
+    fn error(line: &str) -> clap::Error {
+        let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+        parse(&words).err().unwrap()
+    }
+
+    #[test]
+    fn command_without_separator_gets_a_tip() {
+        let error = |line| error(line).to_string();
+
+        assert!(
+            error("roundelay lock a ./backup.sh --full").contains("put '--' before './backup.sh'")
+        );
+        assert!(!error("roundelay lock a b -- true").contains("as the command"));
+        assert!(!error("roundelay lock a --trie").contains("as the command"));
+    }
+
+    #[test]
+    fn value_with_a_hyphen_gets_a_tip() {
+        for (line, tip) in [
+            ("roundelay lock a --timeout -1 -- true", "\"-1\" is not a time"),
+            ("roundelay lock a --note -draft -- true", "write '--note=-draft'"),
+            ("roundelay lock -n a -- true", "'roundelay lock -h' lists them"),
+            ("roundelay sim run --html -a.html", "write '--html=-a.html'"),
+            ("roundelay set offset -5s", "'--' before '-5s'"),
+            ("roundelay subscribe -1", "'--' before '-1'"),
+            ("roundelay send -hello", "'--' before '-hello'"),
+            ("roundelay send -Very", "'--' before '-Very'"),
+            ("roundelay send --timout 1s", "'--timeout'"),
+        ] {
+            let error = error(line);
+            assert!(error.exit_code() == 2 && error.to_string().contains(tip), "{line}: {error}");
+        }
+
+        for line in ["roundelay send -h", "roundelay -help", "roundelay help", "roundelay -V"] {
+            assert_eq!(error(line).exit_code(), 0, "{line}");
+        }
+    }
+}
