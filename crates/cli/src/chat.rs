@@ -68,7 +68,8 @@ async fn on_screen(mut queues: Queues, shutdown: &Shutdown) -> anyhow::Result<Ex
         tokio::select! {
             events = screen.events() => {
                 // The chat ends when the terminal is closed.
-                if events.is_empty() || events.into_iter().any(|event| page.on_event(event).is_break()) {
+                let Some(events) = events else { break };
+                if events.into_iter().any(|event| page.on_event(event).is_break()) {
                     break;
                 }
             }

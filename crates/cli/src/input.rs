@@ -23,6 +23,8 @@ use tokio::sync::mpsc;
 
 /// The longest line, in bytes. Longer lines are refused.
 const LINE_BYTES_MAX: u64 = 1 << 20;
+/// Without a line editor, a terminal drops all further bytes of a line.
+const TERMINAL_LINE_BYTES: usize = 4095;
 /// A refused line is skipped up to this size. Then the input counts as ended.
 const SKIP_BYTES_MAX: u64 = 64 << 20;
 /// How many lines are read ahead while a command of a script is pending.
@@ -75,6 +77,8 @@ struct Line {
 pub(crate) enum InvalidLine {
     #[error("the line is longer than 1 MiB")]
     TooLong,
+    #[error("the terminal cuts a line off at 4 KiB; pass a longer one through a pipe")]
+    Cut,
     #[error("the line has no end within 64 MiB, so the rest of the input is ignored")]
     Endless,
     #[error("the line is not UTF-8")]
@@ -266,7 +270,11 @@ fn spawn<T: Send + 'static>(
 }
 
 fn read_lines(read: &mpsc::Sender<Received>) {
+    let is_terminal = io::stdin().is_terminal();
+    let is_cut = |text: &String| is_terminal && text.len() >= TERMINAL_LINE_BYTES;
+
     for_each_line(&mut io::stdin().lock(), |text| {
+        let text = if text.as_ref().is_ok_and(is_cut) { Err(InvalidLine::Cut) } else { text };
         read.blocking_send(Received::Line(Line { text, at: Instant::now() })).is_ok()
     });
 }
@@ -322,10 +330,7 @@ fn edit_lines(
     read: &mpsc::Sender<Received>,
 ) {
     while let Ok(prompt) = asked.recv() {
-        let edited = edit_line(&mut editor, &prompt);
-        status.on_enter();
-
-        let line = match edited {
+        let line = match status.while_editing(|| edit_line(&mut editor, &prompt)) {
             Ok(text) => {
                 if prompt == PROMPT && !text.trim().is_empty() {
                     let _ = editor.add_history_entry(&text);

@@ -2,21 +2,31 @@
 
 pub(crate) mod line;
 
+use crate::terminal::{on_resume, read_single_keys};
 use crossterm::{
     cursor::Show,
-    event::{self, DisableBracketedPaste, EnableBracketedPaste, Event},
+    event::{self, DisableBracketedPaste, EnableBracketedPaste, Event, KeyCode, KeyModifiers},
     execute,
-    terminal::{self, DisableLineWrap, EnableLineWrap, EnterAlternateScreen, LeaveAlternateScreen},
+    terminal::{
+        self, Clear, ClearType, DisableLineWrap, EnableLineWrap, EnterAlternateScreen,
+        LeaveAlternateScreen,
+    },
 };
 use ratatui::{Frame, Terminal, backend::CrosstermBackend, style::Color};
 use roundelay_program::{args::Format, output};
+use rustix::process::{Signal, kill_current_process_group};
 use std::{
     env,
     io::{self, IsTerminal, Stdout},
     mem::ManuallyDrop,
-    panic, thread,
+    panic,
+    sync::Arc,
+    thread,
 };
-use tokio::sync::mpsc::{Receiver, channel};
+use tokio::sync::{
+    Notify,
+    mpsc::{Receiver, channel},
+};
 
 /// The number of keys that may wait while the screen is drawn.
 const EVENTS_MAX: usize = 1024;
@@ -30,6 +40,8 @@ pub(crate) struct Screen {
     /// Dropping it would panic if the terminal was closed, so [`restore`] shows the cursor instead.
     terminal: ManuallyDrop<Terminal<CrosstermBackend<Stdout>>>,
     events: Receiver<Event>,
+    /// Signals that the program continues after a suspension.
+    resumed: Arc<Notify>,
     /// Whether the user has turned colors off with `NO_COLOR`.
     is_monochrome: bool,
 }
@@ -50,8 +62,15 @@ impl Screen {
             report(panic);
         }));
 
-        terminal::enable_raw_mode()?;
-        Self::enter().inspect_err(|_| restore())
+        let resumed = Arc::new(Notify::new());
+        let notifier = Arc::clone(&resumed);
+        on_resume(move || notifier.notify_one())?;
+
+        let terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?);
+        let is_monochrome = crate::names::is_monochrome();
+        let mut screen = Self { terminal, events: read()?, resumed, is_monochrome };
+        screen.enter()?;
+        Ok(screen)
     }
 
     /// Shows what `render` draws. Only the changes are written.
@@ -65,21 +84,48 @@ impl Screen {
         Ok(())
     }
 
-    /// Waits for keys or a new size. Returns nothing if the terminal was closed.
-    pub(crate) async fn events(&mut self) -> Vec<Event> {
+    /// Waits for keys or another reason to draw, and handles Ctrl-Z. Returns `None` if the terminal
+    /// was closed. Cancel safe.
+    pub(crate) async fn events(&mut self) -> Option<Vec<Event>> {
         let mut events = Vec::new();
-        self.events.recv_many(&mut events, EVENTS_MAX).await;
-        events
+        tokio::select! {
+            count = self.events.recv_many(&mut events, EVENTS_MAX) => {
+                if count == 0 {
+                    return None;
+                }
+            }
+            () = self.resumed.notified() => self.enter().ok()?,
+        }
+
+        if events.extract_if(.., |event| is_suspend_key(event)).count() > 0 {
+            self.suspend().ok()?;
+        }
+        Some(events)
     }
 
-    fn enter() -> io::Result<Self> {
+    /// Takes over the terminal, whatever its state. The next call of `draw` writes everything.
+    fn enter(&mut self) -> io::Result<()> {
+        terminal::enable_raw_mode()?;
+        // After SIGSTOP, crossterm does not know that the shell has changed the mode.
+        read_single_keys()?;
+
         // Terminals disagree about the width of emoji, so a full line could wrap.
         execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste)?;
-
-        let terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?);
-        let is_monochrome = crate::names::is_monochrome();
-        Ok(Self { terminal, events: read()?, is_monochrome })
+        self.terminal.swap_buffers();
+        execute!(io::stdout(), Clear(ClearType::All))
     }
+
+    /// Leaves the terminal to the shell until `fg`. Without job control, the signal has no effect.
+    fn suspend(&mut self) -> io::Result<()> {
+        restore();
+        kill_current_process_group(Signal::TSTP)?;
+        self.enter()
+    }
+}
+
+fn is_suspend_key(event: &Event) -> bool {
+    let key = event.as_key_press_event();
+    key.is_some_and(|key| key.code == KeyCode::Char('z') && key.modifiers == KeyModifiers::CONTROL)
 }
 
 /// Removes the colors and keeps all other styles. With `NO_COLOR`, crossterm writes a change of

@@ -1,7 +1,9 @@
-//! Restores the settings of the terminal at the end.
+//! Creates the line editor, and restores the settings of the terminal at the end.
 
+mod resume;
 mod status_line;
 
+pub(crate) use resume::{on_resume, read_single_keys};
 pub(crate) use status_line::StatusLine;
 
 use roundelay_program::output::Printer;
@@ -33,6 +35,8 @@ impl Terminal {
         // Pasted lines are separate commands.
         let config = Config::builder().bracketed_paste(false).build();
         let mut editor = DefaultEditor::with_config(config).ok()?;
+        repair_on_resume(&mut editor, status.clone())?;
+
         let mut printer = editor.create_external_printer().ok()?;
         let print = move |text: String| match status.render(&text) {
             Some(text) => printer.print(text).map_err(io::Error::other),
@@ -51,6 +55,22 @@ impl Terminal {
             let _ = writeln!(io::stdout());
         }
     }
+}
+
+/// Puts the terminal back into the mode of the editor after `fg`, and shows the typed text again.
+///
+/// The editor tries that itself at Ctrl-Z. But another thread receives its signal, so the editor
+/// usually sets its mode before the program has stopped.
+fn repair_on_resume(editor: &mut DefaultEditor, status: StatusLine) -> Option<()> {
+    let mut printer = editor.create_external_printer().ok()?;
+
+    let repair = move || {
+        if status.is_editing() && read_single_keys().unwrap_or(false) {
+            // An error means that the editor has ended.
+            let _ = printer.print(status.render_again());
+        }
+    };
+    on_resume(repair).ok()
 }
 
 /// The width of the terminal at standard output, if it has one.

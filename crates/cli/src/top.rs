@@ -115,7 +115,8 @@ async fn on_screen(target: AgentTarget, patience: Patience) -> anyhow::Result<Ex
         screen.draw(|frame| draw::draw(&page, frame))?;
         tokio::select! {
             events = screen.events() => {
-                if events.is_empty() || events.iter().any(is_quit) {
+                let Some(events) = events else { break };
+                if events.iter().any(is_quit) {
                     break;
                 }
                 for key in events.iter().filter_map(Event::as_key_press_event) {

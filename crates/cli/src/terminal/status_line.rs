@@ -20,6 +20,8 @@ pub(crate) struct StatusLine(Arc<Mutex<State>>);
 struct State {
     text: String,
     is_above_prompt: bool,
+    /// Whether the editor shows a prompt.
+    is_editing: bool,
 }
 
 impl StatusLine {
@@ -28,9 +30,25 @@ impl StatusLine {
         output.bytes(format!("{MARK}{text}").into()).await;
     }
 
-    /// Notes that the user has entered a line, which is above the prompt now.
-    pub(crate) fn on_enter(&self) {
+    /// Lets the user edit a line, which is above the prompt afterwards.
+    pub(crate) fn while_editing<T>(&self, edit: impl FnOnce() -> T) -> T {
+        self.state().is_editing = true;
+        let edited = edit();
+
+        let mut state = self.state();
+        state.is_editing = false;
+        state.is_above_prompt = false;
+        edited
+    }
+
+    pub(super) fn is_editing(&self) -> bool {
+        self.state().is_editing
+    }
+
+    /// Returns what the editor has to print after another program has written to the terminal.
+    pub(super) fn render_again(&self) -> String {
         self.state().is_above_prompt = false;
+        self.render("").unwrap_or_default()
     }
 
     /// Returns what the editor has to print for this output, if anything.

@@ -78,6 +78,31 @@ fn chat_survives_agent_restart() {
 }
 
 #[test]
+fn screens_come_back_after_ctrl_z() {
+    if !has_terminal() {
+        return;
+    }
+    let group = Group::listed(1, "");
+    let open = |name| Terminal::in_shell(&group.dir, &format!("{name} --agent {}", group.address(0)));
+
+    let mut chat = open("chat");
+    chat.wait_text("web1 · 1 online");
+    chat.press("half");
+    chat.wait_text("> half");
+    chat.suspend_and_resume();
+    chat.wait_text("web1 · 1 online");
+    chat.press(" a sentence\r");
+    chat.wait_text("web1 │ half a sentence");
+
+    let mut top = open("top");
+    top.wait_text("press q to exit");
+    top.suspend_and_resume();
+    top.wait_text("press q to exit");
+    top.press("q");
+    top.wait("the shell", |screen| !screen.alternate_screen());
+}
+
+#[test]
 fn chat_without_colors_keeps_other_styles() {
     if !has_terminal() {
         return;

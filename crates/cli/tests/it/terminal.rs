@@ -61,6 +61,33 @@ fn ctrl_c_and_ctrl_d_leave() {
 }
 
 #[test]
+fn typed_text_survives_ctrl_z() {
+    if !has_terminal() {
+        return;
+    }
+    for (line, answer) in [
+        ("multicast p1 --no-generate", "p1: help me"),
+        ("gossip p1 --neighbors ''", "p1 (here): help me"),
+        ("tokenring p1 --next p1", "help takes no arguments"),
+    ] {
+        let (dir, _) = Dir::listing(["p1"]);
+        let mut terminal = Terminal::in_shell(&dir, line);
+        terminal.answer("> ", "he me");
+        terminal.wait_text("> he me");
+
+        // Whether the editor sets its mode too early depends on the order of two threads.
+        for _ in 0..5 {
+            terminal.suspend_and_resume();
+            terminal.wait_text("> he me");
+        }
+        terminal.press("\u{1b}[D\u{1b}[D\u{1b}[Dlp");
+        terminal.wait_text("> help me");
+        terminal.press("\r");
+        terminal.wait_text(answer);
+    }
+}
+
+#[test]
 fn json_needs_no_editor() {
     if !has_terminal() {
         return;

@@ -71,6 +71,27 @@ impl Terminal {
         terminal
     }
 
+    /// Starts a shell with job control, and types a command line of the program into it.
+    pub(crate) fn in_shell(dir: &Dir, args: &str) -> Self {
+        // The environment of the tests may ignore Ctrl-Z, which children inherit.
+        let shell = "env --default-signal=TSTP,TTIN,TTOU HISTFILE= PS1='shell$ ' bash --norc";
+        let mut terminal = Self::spawn(dir, &format!("stty rows 24 cols 80; exec {shell}"));
+        terminal.answer("shell$ ", &format!("{PROGRAM} {args}\r"));
+        terminal
+    }
+
+    /// Presses Ctrl-Z in a terminal of [`Terminal::in_shell`], and continues the program with `fg`.
+    pub(crate) fn suspend_and_resume(&mut self) {
+        self.press("\u{1a}");
+        self.answer("Stopped", "");
+        self.answer("shell$ ", "");
+        let screen = self.parser.screen();
+        assert!(!screen.alternate_screen() && !screen.hide_cursor(), "{}", shown(screen));
+
+        self.press("printf '\\033[2J'; fg\r");
+        self.answer("\u{1b}[2J", "");
+    }
+
     pub(crate) fn press(&mut self, keys: &str) {
         if !keys.is_empty() {
             self.answered = self.output.len();
