@@ -16,7 +16,9 @@ import socket
 import socketserver
 import subprocess
 import sys
+import threading
 import time
+from typing import Any, TextIO
 
 SIGNS = {"+": operator.add, "-": operator.sub, "*": operator.mul, "/": operator.truediv}
 
@@ -25,31 +27,58 @@ class Calculator(socketserver.StreamRequestHandler):
     """Answers `FENCE A SIGN B`. A smaller fencing token than before comes from a peer that has lost the lock."""
 
     largest = 0
+    peers = 0
+    mutex = threading.Lock()
 
-    def handle(self):
-        fence, a, sign, b = self.rfile.readline().decode().split()
-        if int(fence) < Calculator.largest:
-            answer = f"refused: fencing token {Calculator.largest:,} was here before"
-        else:
+    def handle(self) -> None:
+        with Calculator.mutex:
+            # A new ring counts from 1 again. That is safe once all peers of the old one are gone.
+            if Calculator.peers == 0:
+                Calculator.largest = 0
+            Calculator.peers += 1
+
+        try:
+            for line in self.rfile:
+                self.wfile.write(f"{self.answer(line.decode())}\n".encode())
+        except ConnectionError:
+            pass
+        finally:
+            with Calculator.mutex:
+                Calculator.peers -= 1
+
+    def answer(self, request: str) -> str:
+        fence, a, sign, b = request.split()
+        with Calculator.mutex:
+            if int(fence) < Calculator.largest:
+                return f"refused: fencing token {Calculator.largest:,} was here before"
+
             Calculator.largest = int(fence)
-            answer = SIGNS[sign](float(a), float(b))
-        self.wfile.write(f"{answer}\n".encode())
+            return str(SIGNS[sign](float(a), float(b)))
 
 
-def calculate(port, fence, question):
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        connection.sendall(f"{fence} {question}\n".encode())
-        return connection.makefile().readline().strip()
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    daemon_threads = True
 
 
-def use(port, requests, arguments):
+def calculate(calculator: TextIO, fence: int, question: str) -> str:
+    print(fence, question, file=calculator, flush=True)
+    return calculator.readline().strip() or sys.exit("the calculator has ended")
+
+
+def use(port: int, requests: int, arguments: list[str]) -> None:
+    try:
+        calculator = socket.create_connection(("127.0.0.1", port)).makefile("rw")
+    except ConnectionRefusedError:
+        sys.exit(f"no calculator listens on port {port}; start it first: calculator.py serve {port}")
+
     command = ["roundelay", "tokenring", "--output", "json", "--mode", "rest", *arguments]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as ring:
 
-        def say(line):
+        def say(line: str) -> None:
             print(line, file=ring.stdin, flush=True)
 
-        def wait(kind):
+        def wait(kind: str) -> Any:
             for event in map(json.loads, ring.stdout):
                 if event["event"] == kind:
                     return event
@@ -68,7 +97,7 @@ def use(port, requests, arguments):
             say("lock")
             fence = wait("acquired")["fence"]
             question = f"{random.randint(1, 9)} {random.choice('+-*/')} {random.randint(1, 9)}"
-            print(f"fencing token {fence:,}: {question} = {calculate(port, fence, question)}", flush=True)
+            print(f"fencing token {fence:,}: {question} = {calculate(calculator, fence, question)}", flush=True)
             say("unlock")
             wait("released")
 
@@ -79,8 +108,7 @@ if __name__ == "__main__":
 
     match sys.argv[1:]:
         case ["serve", port]:
-            socketserver.TCPServer.allow_reuse_address = True
-            with socketserver.TCPServer(("127.0.0.1", int(port)), Calculator) as server:
+            with Server(("127.0.0.1", int(port)), Calculator) as server:
                 print(f"the calculator listens on port {port}", flush=True)
                 server.serve_forever()
         case ["use", port, requests, *arguments]:

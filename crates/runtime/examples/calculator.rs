@@ -15,8 +15,10 @@ use std::{
     env,
     error::Error,
     hash::{BuildHasher as _, RandomState},
-    io::{BufRead as _, BufReader, Write as _},
+    io::{self, BufRead as _, BufReader, Write as _},
     net::{TcpListener, TcpStream},
+    sync::{Arc, Mutex, Weak},
+    thread,
     time::Duration,
 };
 
@@ -27,47 +29,57 @@ const RATE: f64 = 2.0;
 async fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = env::args().skip(1).collect();
     match &*args {
-        [serve, address] if serve == "serve" => calculate(&TcpListener::bind(address)?),
+        [serve, address] if serve == "serve" => Ok(calculate(&TcpListener::bind(address)?)?),
         [name, calculator, peers @ ..] if !peers.is_empty() => ask(name, calculator, peers).await,
         _ => Err("usage: calculator serve HOST:PORT, or calculator NAME HOST:PORT NAME=HOST:PORT…"
             .into()),
     }
 }
 
-/// Answers requests of the form `FENCE A SIGN B`. A smaller fencing token than before comes from a peer that
-/// has lost the lock.
-fn calculate(listener: &TcpListener) -> Result<(), Box<dyn Error>> {
-    let mut largest = 0;
+/// Serves each peer on a thread of its own.
+fn calculate(listener: &TcpListener) -> io::Result<()> {
+    // A new group counts from 1 again. So the largest fencing token is forgotten when the last peer is gone.
+    let mut shared = Weak::new();
+
     for stream in listener.incoming() {
-        let mut stream = stream?;
-        let mut line = String::new();
-        BufReader::new(&stream).read_line(&mut line)?;
+        let stream = stream?;
+        let largest: Arc<Mutex<u64>> = shared.upgrade().unwrap_or_default();
+        shared = Arc::downgrade(&largest);
 
-        let [fence, a, sign, b] = line.split_whitespace().collect::<Vec<_>>()[..] else {
-            writeln!(stream, "write FENCE A SIGN B")?;
-            continue;
-        };
-
-        let fence: u64 = fence.parse()?;
-        let a: f64 = a.parse()?;
-        let b: f64 = b.parse()?;
-
-        if fence < largest {
-            writeln!(stream, "refused: fence {largest} was here before")?;
-            continue;
-        }
-        largest = fence;
-
-        let answer = match sign {
-            "+" => a + b,
-            "-" => a - b,
-            "*" => a * b,
-            _ => a / b,
-        };
-        writeln!(stream, "{answer}")?;
+        thread::spawn(move || {
+            for request in BufReader::new(&stream).lines() {
+                let answer = answer(&request?, &mut largest.lock().unwrap());
+                writeln!(&stream, "{}", answer.as_deref().unwrap_or("write FENCE A SIGN B"))?;
+            }
+            io::Result::Ok(())
+        });
     }
 
     Ok(())
+}
+
+/// Answers a request of the form `FENCE A SIGN B`. A smaller fencing token than before comes from a peer that
+/// has lost the lock.
+fn answer(request: &str, largest: &mut u64) -> Option<String> {
+    let [fence, a, sign, b] = request.split_whitespace().collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let fence: u64 = fence.parse().ok()?;
+    let a: f64 = a.parse().ok()?;
+    let b: f64 = b.parse().ok()?;
+
+    if fence < *largest {
+        return Some(format!("refused: fence {largest} was here before"));
+    }
+    *largest = fence;
+
+    let result = match sign {
+        "+" => a + b,
+        "-" => a - b,
+        "*" => a * b,
+        _ => a / b,
+    };
+    Some(result.to_string())
 }
 
 /// Joins the group, and sends requests while it holds the lock.
@@ -81,6 +93,9 @@ async fn ask(name: &str, calculator: &str, peers: &[String]) -> Result<(), Box<d
         builder = builder.peer(*peer, *address);
     }
 
+    let stream = TcpStream::connect(calculator)?;
+    let mut answers = BufReader::new(&stream).lines();
+
     let node = builder.start().await?;
     node.wait_installed().await;
 
@@ -93,12 +108,9 @@ async fn ask(name: &str, calculator: &str, peers: &[String]) -> Result<(), Box<d
         let sign = ["+", "-", "*", "/"][random(4) as usize];
         let question = format!("{} {sign} {}", random(10), 1 + random(9));
 
-        let mut stream = TcpStream::connect(calculator)?;
-        writeln!(stream, "{} {question}", guard.fence())?;
-
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer)?;
-        println!("fence {}: {question} = {}", guard.fence(), answer.trim());
+        writeln!(&stream, "{} {question}", guard.fence())?;
+        let answer = answers.next().ok_or("the calculator has ended")??;
+        println!("fence {}: {question} = {answer}", guard.fence());
         guard.release().await;
     }
 }

@@ -9,6 +9,8 @@
 //! `lock` acquires the lock, `write TEXT` writes to the file with the last fencing token, and `unlock` releases the
 //! lock. To see a rejected write, suspend the holder with Ctrl-Z for longer than its lease, acquire the lock and write
 //! in another terminal, then continue the first program with `fg`. It prints `lost`, and cannot write.
+//!
+//! A new group counts its fencing tokens from 1 again, so delete the file `account` before a second run.
 
 #![allow(clippy::disallowed_methods, reason = "an application uses the real machine")]
 #![allow(clippy::print_stdout, reason = "this is a program")]

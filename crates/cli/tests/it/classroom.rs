@@ -2,13 +2,19 @@
 //! killed. The tests read the sentences that the students read.
 
 use crate::harness::{
-    Dir, Process, all_join, assert_contains, end_all, retry,
+    Dir, PROGRAM, Process, all_join, assert_contains, end_all, free_ports, is_available, retry,
     terminal::{Terminal, has_terminal, shown},
     wait_until,
 };
 use regex::Regex;
 use roundelay::{Gossip, Node};
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpStream,
+    path::Path,
+};
 
 const SIZE: usize = 20;
 const ABSENT: usize = 7;
@@ -133,6 +139,39 @@ fn class_passes_a_token() {
         class.at(n).reads("you have the lock");
     }
     class.dismiss();
+}
+
+#[test]
+fn calculator_serves_a_second_ring() {
+    if !is_available("Python", "python3 -V") {
+        return;
+    }
+    let (dir, _) = Dir::listing(["p1"]);
+    let [port] = free_ports();
+    dir.write("calculator.py", include_str!("../../../../docs/lecture/calculator.py"));
+    let mut server = dir.start_other("python3", &format!("calculator.py serve {port}"));
+    server.wait_text("listens");
+
+    let programs = Path::new(PROGRAM).parent().unwrap().display();
+    let line = format!("calculator.py use {port} 2 --name p1 --next p1");
+    for _ in 0..2 {
+        let answers = dir.shell(&format!("PATH='{programs}':$PATH python3 {line}"));
+        assert!(answers.contains("fencing token 2: ") && !answers.contains("refused"), "{answers}");
+
+        let threads = format!("/proc/{}/task", server.id());
+        wait_until("the end of the connection", || fs::read_dir(&threads).unwrap().count() == 1);
+    }
+
+    // The calculator remembers a fencing token while any peer is connected.
+    let ask = |fence: u64| {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        writeln!(stream, "{fence} 1 + 1").unwrap();
+        let answer = BufReader::new(&stream).lines().next().unwrap().unwrap();
+        (stream, answer)
+    };
+    let (_holder, answer) = ask(2);
+    assert_eq!(answer, "2.0");
+    assert_eq!(ask(1).1, "refused: fencing token 2 was here before");
 }
 
 #[test]
