@@ -57,40 +57,38 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let width = usize::from(frame.area().width);
     let height = usize::from(frame.area().height);
 
-    let mut body = page.findings.draw(width, height.saturating_sub(3));
-    if snapshot.doubt.is_some() && snapshot.work.is_some() {
-        let cause = if snapshot.status.quorum {
-            "Until the agent is in its group"
-        } else {
-            "Without a majority"
-        };
-        body.push(
-            Line::from(format!("{cause}, the locks and jobs below may be out of date")).bold(),
-        );
+    let is_old = page.error.is_some() || snapshot.at.elapsed() > AGE_MAX;
+    let mut rows = vec![line::title(&title(page), width)];
+    rows.extend(if is_old { silence(page, width) } else { vec![summary(page, width)] });
+
+    let room = height.saturating_sub(rows.len() + 1);
+    let mut body = page.findings.draw(width, room);
+    // The summary has the cause.
+    if snapshot.doubt.is_some() && snapshot.work.is_some() && !is_old {
+        body.push(Line::from("The locks and jobs below may be out of date").bold());
     }
     let tables = vec![locks(page), jobs(snapshot.jobs(), labels), machines(page)];
-    body.extend(table::stack(tables, width, height.saturating_sub(3 + body.len())));
+    body.extend(table::stack(tables, width, room.saturating_sub(body.len())));
 
-    let age = snapshot.at.elapsed();
-    let is_old = page.error.is_some() || age > AGE_MAX;
-    let summary = if is_old {
-        let age = lasting(age.as_millis() as u64);
-        format!("No answer from the agent; this is the state of {age} ago").red()
-    } else {
-        colored(
-            line::fit(&sanitize(&labels.in_text(&snapshot.diagnosis.summary)), width),
-            snapshot.diagnosis.severity(),
-        )
-    };
-
-    let mut rows = vec![line::title(&title(page), width), summary.bold().into()];
     rows.extend(body.into_iter().map(|line| if is_old { line.dim() } else { line }));
     rows.resize(height.saturating_sub(1), Line::default());
-    rows.push(match &page.error {
-        Some(reason) => Line::from(format!("reconnecting: {}", sanitize(reason))).bold(),
-        None => Line::from(format!("press q to exit{}", page.findings.keys())).dim(),
-    });
+    rows.push(Line::from(format!("press q to exit{}", page.findings.keys())).dim());
     frame.render_widget(Paragraph::new(rows), frame.area());
+}
+
+fn summary(Page { snapshot, labels, .. }: &Page, width: usize) -> Line<'static> {
+    let text = line::fit(&sanitize(&labels.in_text(&snapshot.diagnosis.summary)), width);
+    colored(text, snapshot.diagnosis.severity()).bold().into()
+}
+
+/// Says how old the screen is, and why.
+fn silence(page: &Page, width: usize) -> Vec<Line<'static>> {
+    let age = lasting(page.snapshot.at.elapsed().as_millis() as u64);
+    let reason = page.error.as_deref().unwrap_or("the agent does not answer");
+    let text = sanitize(&format!("This is the state of {age} ago: {reason}"));
+
+    let rows = textwrap::wrap(&text, width.max(1));
+    rows.into_iter().map(|row| Line::from(row.into_owned()).red().bold()).collect()
 }
 
 fn title(page: &Page) -> String {
@@ -270,13 +268,30 @@ mod tests {
         page.update(Ok(snapshot(begin + Duration::from_secs(3), 1050, 3 << 40)));
         page.update(Err(anyhow::anyhow!("it has ended")));
         let rows = drawn(&page, 80, 24);
-        assert!(rows[1].starts_with("No answer from the agent"));
+        assert!(rows[1].starts_with("This is the state of") && rows[1].ends_with(": it has ended"));
         assert_eq!(rows[4], format!("nightly web1 {} - web2 (2 clients)", 3_u64 << 40));
-        assert_eq!(rows[23], "reconnecting: it has ended");
+        assert_eq!(rows[23], "press q to exit");
 
         for (width, height) in [(0, 0), (80, 0), (0, 24), (1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), usize::from(height));
         }
+    }
+
+    #[test]
+    fn doubt_is_stated_once() {
+        // The snapshot stays fresh on a slow machine.
+        let mut snapshot = snapshot(Instant::now() + Duration::from_hours(1), 0, 5);
+        snapshot.status.quorum = false;
+        snapshot.diagnosis.summary = "No majority".into();
+        snapshot.doubt = Some("no majority".into());
+        snapshot.work.as_mut().unwrap().locks[0].obstacle = "it waits for a majority".into();
+
+        let mut page = Page::new(snapshot);
+        let screen = drawn(&page, 80, 24).concat();
+        assert_eq!(["majority", "out of date"].map(|it| screen.matches(it).count()), [1, 1]);
+
+        page.update(Err(anyhow::anyhow!("it has ended")));
+        assert!(!drawn(&page, 80, 24).concat().contains("out of date"));
     }
 
     #[test]

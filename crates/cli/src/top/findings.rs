@@ -152,7 +152,9 @@ fn collect(snapshot: &Snapshot) -> Vec<Finding> {
     let warning = |subject, text: String| {
         observed(text).applied_to(Finding { subject, severity, ..<_>::default() })
     };
-    let blocked = snapshot.locks().iter().filter(|lock| !lock.obstacle.is_empty());
+    // Without a majority, all locks are blocked for the reason that the summary gives.
+    let locks = if snapshot.status.quorum { snapshot.locks() } else { &[] };
+    let blocked = locks.iter().filter(|lock| !lock.obstacle.is_empty());
     findings.extend(snapshot.embargo.clone().map(|text| warning("locks".into(), text)));
     findings.extend(blocked.map(|it| warning(format!("lock {}", it.lock), it.obstacle.clone())));
     findings
