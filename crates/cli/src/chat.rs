@@ -3,6 +3,7 @@
 mod connection;
 mod conversation;
 mod draw;
+mod entry;
 mod item;
 mod page;
 mod plain;

@@ -15,6 +15,7 @@ use crate::{
     args::Shared,
     input::{Cancelled, Input},
     report::RECOVERED,
+    screen::line::fit,
 };
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
@@ -35,6 +36,8 @@ use wording::{Wording, wrap};
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// A prompt offers this file as the source of random texts, if it exists.
 const WORDS_FILE: &str = "words.txt";
+/// An error repeats this many columns of an unknown command.
+const WORD_WIDTH: usize = 14;
 
 /// Input, output and shutdown of a program.
 pub(crate) struct Console {
@@ -263,17 +266,17 @@ pub(crate) fn split_names(list: &str) -> impl Iterator<Item = &str> {
 /// The error message for a line that matches no command in `help`.
 pub(crate) fn unknown_command(line: &str, help: &str) -> String {
     let word = line.split_whitespace().next().unwrap_or_default();
-    let is_known = help.lines().any(|known| known.split(' ').next() == Some(word));
-    if is_known {
-        return format!("{word} takes no arguments");
+    if help.lines().any(|known| known.split(' ').next() == Some(word)) {
+        let flaw = if word == "/send" { "needs a text: /send TEXT" } else { "takes no arguments" };
+        return format!("{word} {flaw}");
     }
-    let shown: String = word.chars().take(40).collect();
+
     let remedy = if word.starts_with('/') {
-        "/help for the list; to send this text as it is, put /send before it"
+        "put /send before it to send it, or type /help"
     } else {
-        "help for the list"
+        "type help for the list"
     };
-    format!("unknown command {shown:?}; type {remedy}")
+    format!("unknown command {:?}; {remedy}", fit(word, WORD_WIDTH).trim_end())
 }
 
 #[cfg(test)]

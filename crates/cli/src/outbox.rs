@@ -156,18 +156,20 @@ impl Outbox {
         let output = &console.output;
         match split_command(line) {
             ("", _) => {}
-            ("/send", "") => output.error("/send needs a text: /send TEXT").await,
+            ("/send", text) if !text.is_empty() => self.on_text(text.trim(), output).await,
             ("/generate", rate) => output.answer(self.generate(rate.trim())).await,
             ("/stop", "") => output.answer(self.stop()).await,
             ("help" | "?" | "/?", "") if !console.input.is_script() => return Some("/help".into()),
-            (word, _) if word.starts_with('/') && word != "/send" => return Some(line.into()),
-            (word, rest) => {
-                if let Err(reason) = self.push(if word == "/send" { rest.trim() } else { line }) {
-                    output.error(reason).await;
-                }
-            }
+            (word, _) if word.starts_with('/') => return Some(line.into()),
+            _ => self.on_text(line, output).await,
         }
         None
+    }
+
+    async fn on_text(&mut self, text: &str, output: &Output) {
+        if let Err(reason) = self.push(text) {
+            output.error(reason).await;
+        }
     }
 
     fn push(&mut self, text: &str) -> Result<(), String> {

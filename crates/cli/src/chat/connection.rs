@@ -177,6 +177,7 @@ impl Session {
         let mut last_sent = self.last_sent.subscribe();
         loop {
             let last = *last_sent.borrow_and_update();
+            // In this order, the chat reports a removal before the ticks that follow from it.
             let status = calls::status(agent).await?;
             let members = calls::members(agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();

@@ -42,7 +42,7 @@ pub(super) struct Conversation {
     /// The name of the agent, and the name under which its messages wait in the queue.
     node: String,
     sender: String,
-    queue: Queue,
+    pub(super) queue: Queue,
     items: VecDeque<Item>,
     /// The number of the first item.
     first: u64,
@@ -79,15 +79,15 @@ impl Conversation {
 
     /// Updates the participants, the ticks and the waiting messages.
     pub(super) fn on_state(&mut self, state: &State) {
-        let before = mem::replace(&mut self.presence, Presence::of(&state.members));
-        if before.is_unknown() {
+        let is_first = self.presence.is_unknown();
+        let changes = self.presence.update(&state.members);
+        if is_first {
             // The colors are the same in every chat if they do not depend on who has spoken first.
             self.columns = Columns::default();
         }
         self.columns.names.learn(self.presence.sorted().into_iter().map(|(name, _)| name));
 
-        let changes = self.presence.changes(&before);
-        if before.is_unknown() || !changes.is_empty() {
+        if is_first || !changes.is_empty() {
             self.fit_columns();
         }
         for (change, names) in changes {

@@ -1,7 +1,10 @@
 //! Draws a chat.
 
-use super::page::Page;
-use crate::screen::{line::title, without_emoji_selectors};
+use super::{page::Page, presence::Standing};
+use crate::screen::{
+    line::{fit, title},
+    sanitize,
+};
 use ratatui::{
     Frame,
     layout::{
@@ -12,12 +15,13 @@ use ratatui::{
     text::Line,
     widgets::Paragraph,
 };
-use roundelay_program::output::PeerState;
 use tui_input::Input;
 
 const PROMPT: &str = "> ";
 /// The list of participants must leave the texts this width.
 const TEXT_WIDTH_MIN: usize = 32;
+/// This many characters are drawn on each side of the cursor, which is more than a row has.
+const INPUT_CHARS_MAX: usize = 2000;
 
 pub(super) fn draw(page: &mut Page, frame: &mut Frame<'_>) {
     // A low terminal shows the input first, then the hint, then the title.
@@ -32,18 +36,20 @@ pub(super) fn draw(page: &mut Page, frame: &mut Frame<'_>) {
     frame.render_widget(title(&page.title(list_width == 0), top.width.into()), top);
     frame.render_widget(Paragraph::new(list), side);
     draw_conversation(page, frame, conversation);
-    frame.render_widget(hint_line(page), hint);
+    frame.render_widget(hint_line(page, hint.width.into()), hint);
     draw_input(&shown_input(&page.input), frame, input);
 }
 
 /// One row for each participant, as far as they fit.
 fn participants(page: &Page, height: usize) -> Vec<Line<'static>> {
-    let row = |(name, state): &(&str, PeerState)| {
+    let row = |(name, standing): &(&str, Standing)| {
         let name = page.conversation.columns.name(name);
-        Line::from(match state {
-            PeerState::Up => vec!["  ● ".green(), name],
-            PeerState::Suspect => vec!["  ◌ ".yellow(), name],
-            PeerState::Down | PeerState::Left => vec!["  ○ ".dim(), name.not_bold().dim()],
+        Line::from(match standing {
+            Standing::Online => vec!["  ● ".green(), name],
+            Standing::Silent => vec!["  ◌ ".yellow(), name],
+            Standing::Outside | Standing::Offline | Standing::Left => {
+                vec!["  ○ ".dim(), name.not_bold().dim()]
+            }
         })
     };
 
@@ -71,17 +77,21 @@ fn draw_conversation(page: &mut Page, frame: &mut Frame<'_>, area: Rect) {
     frame.render_widget(Paragraph::new(page.conversation.visible(width, height)), area);
 }
 
-fn hint_line(page: &Page) -> Line<'static> {
+fn hint_line(page: &Page, width: usize) -> Line<'static> {
     let (is_important, text) = page.hint();
-    let line = Line::from(text);
+    let line = Line::from(fit(&text, width));
     if is_important { line.bold() } else { line.dim() }
 }
 
 /// A copy of the input for drawing, with the cursor at the same place in the text.
 fn shown_input(input: &Input) -> Input {
-    let before_cursor: String = input.value().chars().take(input.cursor()).collect();
-    let cursor = without_emoji_selectors(&before_cursor).chars().count();
-    Input::new(without_emoji_selectors(input.value())).with_cursor(cursor)
+    let part = |start, count| -> String { input.value().chars().skip(start).take(count).collect() };
+    let start = input.cursor().saturating_sub(INPUT_CHARS_MAX);
+    let before = sanitize(&part(start, input.cursor() - start));
+    let after = sanitize(&part(input.cursor(), INPUT_CHARS_MAX));
+
+    let cursor = before.chars().count();
+    Input::new(before + &after).with_cursor(cursor)
 }
 
 fn draw_input(input: &Input, frame: &mut Frame<'_>, area: Rect) {
@@ -104,10 +114,12 @@ mod tests {
             connection::{State, Update},
             conversation::tests::message,
         },
-        report::MemberLine,
+        report::{MemberLine, Role},
         screen,
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
+    use roundelay_client::api::v1;
+    use roundelay_program::output::PeerState;
     use tokio::sync::mpsc::{Receiver, channel};
 
     fn page() -> (Page, Receiver<String>) {
@@ -186,17 +198,75 @@ mod tests {
     }
 
     #[test]
+    fn removal_and_return_are_shown() {
+        use PeerState::{Down, Suspect, Up};
+        let (mut page, _sent) = page();
+        let mut show = |own, role, state| {
+            let own = MemberLine { role: own, ..member(("web1", Up)) };
+            let members = vec![own, MemberLine { role, ..member(("web2", state)) }];
+            page.on_update(Update::State(State { members, ..State::default() }));
+            drawn(&mut page, 56, 24)
+        };
+
+        show(Role::Member, Role::Member, Suspect);
+        // The agent itself is outside for a moment.
+        show(Role::Outside, Role::Outside, Suspect);
+        let rows = show(Role::Member, Role::Outside, Suspect);
+        assert_eq!(rows[0], "web1 · 1 not in the group: web2 · 1 online: web1");
+        assert_eq!(show(Role::Member, Role::Outside, Up)[4], "");
+        show(Role::Member, Role::Member, Up);
+        show(Role::Member, Role::Member, Down);
+
+        let rows = show(Role::Member, Role::Outside, Down);
+        let rows: Vec<&str> = rows[3..8].iter().map(|row| row.trim()).collect();
+        let removed = "← │ web2 was removed from the group";
+        assert_eq!(rows, [removed, "→ │ web2 is back", "← │ web2 went offline", removed, ""]);
+    }
+
+    #[test]
+    fn overlong_text_is_refused_whole() {
+        let (mut page, mut sent) = page();
+        let longest = "ä".repeat(8 << 10);
+        paste(&mut page, &longest);
+        type_in(&mut page, "!\n");
+        assert!(page.hint().1.starts_with("not sent: a line can have at most 16 KiB"));
+        assert!(drawn(&mut page, 80, 24)[23].ends_with("ää!"));
+
+        paste(&mut page, &format!("short\n{longest}!"));
+        type_in(&mut page, "y");
+        assert!(sent.try_recv().is_err());
+
+        press(&mut page, KeyCode::Backspace);
+        press(&mut page, KeyCode::Enter);
+        assert_eq!(sent.try_recv().unwrap(), longest);
+    }
+
+    #[test]
+    fn waiting_text_is_marked_as_cut_and_explained_once() {
+        let (mut page, _sent) = page();
+        let messages = vec![v1::Message { payload: "x".repeat(256).into(), ..<_>::default() }];
+        let wait = v1::OrderWait { messages, members: vec!["web2".into()], ..<_>::default() };
+        let members = vec![member(("web2", PeerState::Suspect))];
+        let state = State { view: 1, quorum: true, members, ..State::default() };
+        page.on_update(Update::State(State { order_wait: Some(wait), ..state }));
+
+        let rows = drawn(&mut page, 300, 24);
+        assert!(rows[3].ends_with("xx…"));
+        assert_eq!(rows.concat().matches("for web2").count(), 1);
+    }
+
+    #[test]
     fn delays_are_explained() {
         let (mut page, _sent) = page();
         let hint = |page: &mut Page| drawn(page, 80, 24)[22].clone();
         page.on_update(state(true, [PeerState::Up, PeerState::Suspect, PeerState::Up]));
         assert_eq!(hint(&mut page), "delivery is waiting for web2");
         page.on_update(state(false, [PeerState::Up, PeerState::Down, PeerState::Down]));
-        assert_eq!(hint(&mut page), "no majority: messages are not delivered without web2, web3");
+        assert_eq!(hint(&mut page), "no majority: messages wait until more members are back");
         assert_eq!(drawn(&mut page, 56, 24)[0], "web1 · 2 offline: web2, web3 · 1 online: web1");
         page.on_update(Update::Disconnected("it has ended".into()));
         assert_eq!(hint(&mut page), "reconnecting: it has ended");
-        assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · disconnected");
+        assert_eq!(drawn(&mut page, 80, 24)[0], "web1");
         page.on_update(Update::Connected { node: "web1".into(), position: 0 });
         page.on_update(state(true, [PeerState::Up; 3]));
         assert!(hint(&mut page).starts_with("/help"));
@@ -206,26 +276,27 @@ mod tests {
     fn pasted_lines_need_confirmation() {
         let (mut page, mut sent) = page();
         paste(&mut page, "one\u{1b} line\t.\n");
-        assert_eq!(page.input.value(), "one line .");
+        assert_eq!(page.input.value(), "one\u{1b} line\t.");
+        assert_eq!(drawn(&mut page, 80, 24)[23], r"> one\u{1b} line\t.");
         ctrl(&mut page, 'w');
         type_in(&mut page, "-");
         ctrl(&mut page, 'y');
-        assert_eq!(page.input.value(), "one -line .");
+        assert_eq!(page.input.value(), "one\u{1b} -line\t.");
         ctrl(&mut page, 'u');
         for (answer, first) in [("xn", None), ("\ny", Some("a"))] {
-            paste(&mut page, "a\r\n\r\n  b\r");
+            paste(&mut page, "a\r\n\r\n/quit\r");
             let hint = drawn(&mut page, 80, 24)[22].clone();
             assert_eq!(hint, "send 2 lines as 2 messages (a…)? y or n");
             assert!(sent.try_recv().is_err());
             type_in(&mut page, answer);
             assert_eq!(sent.try_recv().ok().as_deref(), first);
         }
-        assert_eq!(sent.try_recv().unwrap(), "  b");
+        assert_eq!(sent.try_recv().unwrap(), "/quit");
         assert_eq!(page.input.value(), "");
         // Pasted lines are accepted or discarded together.
         paste(&mut page, &"x\n".repeat(5));
         type_in(&mut page, "y");
-        assert!(sent.try_recv().is_err() && page.hint().1.starts_with("5 messages not sent"));
+        assert!(sent.try_recv().is_err() && page.hint().1.starts_with("not sent: too many lines"));
     }
 
     #[test]
@@ -233,7 +304,7 @@ mod tests {
         let (mut page, mut sent) = page();
         page.on_update(Update::Delivered(message(1, "web2", "a needle")));
         type_in(&mut page, "/search needle\n/serach x\n");
-        assert!(page.hint().1.starts_with("unknown command /serach"));
+        assert!(page.hint().1.starts_with("unknown command \"/serach\"; put /send before it"));
         ctrl(&mut page, 'u');
         press(&mut page, KeyCode::Up);
         assert_eq!(page.input.value(), "/search needle");
@@ -241,6 +312,8 @@ mod tests {
         assert_eq!(page.hint().1, "no earlier message contains needle");
         type_in(&mut page, "/help\n");
         assert!(sent.try_recv().is_err());
+        type_in(&mut page, "/send /etc/hosts\n");
+        assert_eq!(sent.try_recv().unwrap(), "/etc/hosts");
         type_in(&mut page, "/quit");
         assert!(press(&mut page, KeyCode::Enter));
         assert!(!ctrl(&mut page, 'd'));
@@ -259,7 +332,7 @@ mod tests {
             press(&mut page, KeyCode::Tab);
             page.input.value().to_owned()
         };
-        assert_eq!(typed("/se"), "/search ");
+        assert_eq!(typed("/sea"), "/search ");
         assert_eq!(typed("/"), "/");
         assert_eq!(typed("hello w"), "hello web");
         assert_eq!(typed("hello web2"), "hello web2 ");

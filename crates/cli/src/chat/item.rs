@@ -75,10 +75,13 @@ impl Item {
                 vec![Line::from(format!("{text:─<width$}")).dim()]
             }
             Self::Presence(change, names) => {
+                let (is, was) = if names.len() == 1 { ("is", "was") } else { ("are", "were") };
                 let (arrow, verb) = match change {
-                    Change::Joined => ("→".green(), "joined"),
-                    Change::Left => ("←".red(), "left"),
-                    Change::WentOffline => ("←".red(), "went offline"),
+                    Change::Joined => ("→".green(), "joined".into()),
+                    Change::Back => ("→".green(), format!("{is} back")),
+                    Change::Left => ("←".red(), "left".into()),
+                    Change::WentOffline => ("←".red(), "went offline".into()),
+                    Change::Removed => ("←".red(), format!("{was} removed from the group")),
                 };
                 columns.remark(arrow, &format!("{} {verb}", columns.list(names)), width)
             }

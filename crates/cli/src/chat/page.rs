@@ -3,33 +3,39 @@
 use super::{
     connection::{QUEUE_FULL, State, Update},
     conversation::Conversation,
+    entry::Entry,
+    presence::Standing,
+    queue::Queue,
 };
-use crate::{report::Role, screen::sanitize};
+use crate::{classic::unknown_command, report::Role, screen::sanitize};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use roundelay_program::output::{PeerState, escape};
 use std::{collections::VecDeque, ops::ControlFlow};
 use tokio::sync::mpsc::Sender;
 use tui_input::{Input, InputRequest as Edit};
 
-/// The longest line in bytes.
-const LINE_BYTES_MAX: usize = 16 << 10;
+/// The longest text in bytes, as in the dashboard.
+const TEXT_BYTES_MAX: usize = 16 << 10;
 /// The number of lines in the input history.
 const HISTORY_MAX: usize = 100;
 
 const HELP: &str = "\
+/send TEXT    send a TEXT that begins with a slash
 /search TEXT  find the last match
 /search       find the match before that
 PageUp, Esc   scroll back, and return to the end
 Up, Down      recall the lines that you typed
 Tab           complete a command or a name
+/help         show this list
 /quit         close this screen, like Ctrl-C
 #             the position, equal everywhere
 Lamport       the sender's logical clock
 …             the message waits for its turn
-✓ and ✓✓      it has arrived here, and everywhere
-● ◌ ○         online, silent, offline";
+✓             it has its position
+✓✓            all who are still members have it
+● ◌ ○         online, silent, offline or not in the group";
 
-const COMMANDS: [&str; 3] = ["/help", "/quit", "/search"];
+const COMMANDS: [&str; 4] = ["/help", "/quit", "/search", "/send"];
 
 /// The state of the screen.
 pub(super) struct Page {
@@ -44,7 +50,7 @@ pub(super) struct Page {
     history: VecDeque<String>,
     /// The position in the input history, counted from the last line, or 0 for a new line.
     recalled: usize,
-    /// Pasted lines that need a confirmation.
+    /// Pasted lines that need a confirmation. None of them is a command.
     pasted: Vec<String>,
     /// Feedback on the last input, shown in the hint line.
     feedback: Option<String>,
@@ -90,7 +96,10 @@ impl Page {
                 self.state = Some(state);
             }
             Update::Sent(sent) => self.conversation.on_sent(sent),
-            Update::Disconnected(reason) => self.disconnected = Some(reason),
+            Update::Disconnected(reason) => {
+                self.conversation.queue = Queue::default();
+                self.disconnected = Some(reason);
+            }
         }
     }
 
@@ -174,20 +183,10 @@ impl Page {
         }
     }
 
-    /// Inserts a text at the cursor, without control characters.
+    /// Inserts a text at the cursor.
     fn insert(&mut self, text: &str) {
-        let text = text.replace('\t', " ");
-        let is_safe = |c: &char| escape(c.encode_utf8(&mut [0; 4])).chars().eq([*c]);
-        let text: String = text.chars().filter(is_safe).collect();
         let value = self.input.value();
         let cursor = self.input.cursor();
-        if value.len() + text.len() > LINE_BYTES_MAX {
-            let max = LINE_BYTES_MAX >> 10;
-            self.feedback = Some(format!(
-                "a line can have at most {max} KiB; use `roundelay send` for longer messages"
-            ));
-            return;
-        }
         let at = value.char_indices().nth(cursor).map_or(value.len(), |(at, _)| at);
         let (before, after) = value.split_at(at);
         let cursor = cursor + text.chars().count();
@@ -213,15 +212,7 @@ impl Page {
         match key {
             KeyCode::Char('y' | 'Y') => {
                 let lines = std::mem::take(&mut self.pasted);
-                if lines.len() > self.texts.capacity() {
-                    let count = lines.len();
-                    let reason = "too many at once; use `roundelay chat < FILE`";
-                    self.feedback = Some(format!("{count} messages not sent: {reason}"));
-                    return;
-                }
-                for line in lines {
-                    self.submit(line);
-                }
+                self.submit(&lines);
             }
             KeyCode::Char('n' | 'N') | KeyCode::Esc => self.pasted.clear(),
             _ => {}
@@ -231,27 +222,24 @@ impl Page {
     fn on_enter(&mut self) -> ControlFlow<()> {
         self.feedback = None;
         self.recalled = 0;
-        let line = self.input.value().trim().to_owned();
-        if line.is_empty() {
-            return ControlFlow::Continue(());
-        }
-        let (word, rest) = line.split_once(char::is_whitespace).unwrap_or((&line, ""));
-        match (word, rest.trim()) {
-            ("/quit", "") => return ControlFlow::Break(()),
-            ("/help", "") => {
+        let line = self.input.value().to_owned();
+
+        match Entry::of(&line) {
+            Entry::Command("/quit", "") => return ControlFlow::Break(()),
+            Entry::Command("/help", "") => {
                 HELP.lines().for_each(|line| self.conversation.note(line));
                 self.conversation.follow();
             }
-            ("/search", text) => self.search(text),
-            _ if word.starts_with('/') => {
-                let word = sanitize(word);
-                self.feedback = Some(format!("unknown command {word}; /help lists the commands"));
+            Entry::Command("/search", text) => self.search(text),
+            Entry::Command(..) => {
+                self.feedback = Some(sanitize(&unknown_command(&line, HELP)));
                 return ControlFlow::Continue(());
             }
-            // Sent untrimmed, because spaces may be significant.
-            _ if self.submit(self.input.value().to_owned()) => {}
-            _ => return ControlFlow::Continue(()),
+            Entry::Text(text) if self.submit(&[text.into()]) => {}
+            // A text that was refused stays in the input.
+            Entry::Text(_) | Entry::Blank => return ControlFlow::Continue(()),
         }
+
         self.input.reset();
         if self.history.back() != Some(&line) {
             self.history.push_back(line);
@@ -262,15 +250,25 @@ impl Page {
         ControlFlow::Continue(())
     }
 
-    /// Sends a line unless too many are waiting.
-    fn submit(&mut self, line: String) -> bool {
-        let sent = self.texts.try_send(line.clone()).is_ok();
-        if sent {
-            self.conversation.submit(&line);
-        } else {
-            self.feedback = Some(QUEUE_FULL.into());
+    /// Sends all of these texts, or says why none is sent.
+    fn submit(&mut self, texts: &[String]) -> bool {
+        if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX) {
+            let max = TEXT_BYTES_MAX >> 10;
+            let reason = format!("a line can have at most {max} KiB");
+            self.feedback = Some(format!("not sent: {reason}; `roundelay send` takes longer ones"));
+            return false;
         }
-        sent
+
+        let Ok(permits) = self.texts.try_reserve_many(texts.len()) else {
+            let flood = "not sent: too many lines at once; use `roundelay chat < FILE`";
+            self.feedback = Some(if texts.len() > 1 { flood } else { QUEUE_FULL }.into());
+            return false;
+        };
+        for (permit, text) in permits.zip(texts) {
+            permit.send(text.clone());
+            self.conversation.submit(text);
+        }
+        true
     }
 
     fn search(&mut self, text: &str) {
@@ -327,9 +325,6 @@ impl Page {
             return Some(format!("reconnecting: {}", sanitize(reason)));
         }
         let state = self.state.as_ref()?;
-        let silent =
-            state.members.iter().filter(|it| it.role == Role::Member && it.state != PeerState::Up);
-        let silent = self.list(silent.map(|it| &it.name));
         if state.view == 0 && !state.waiting_for.is_empty() {
             let names = self.list(&state.waiting_for);
             return Some(format!("the group starts once these have joined: {names}"));
@@ -338,9 +333,15 @@ impl Page {
             return Some("not in the group at the moment; rejoining…".into());
         }
         if !state.quorum {
-            return Some(format!("no majority: messages are not delivered without {silent}"));
+            return Some("no majority: messages wait until more members are back".into());
         }
-        (!silent.is_empty()).then(|| format!("delivery is waiting for {silent}"))
+
+        // A waiting message names them itself.
+        let silent =
+            state.members.iter().filter(|it| it.role == Role::Member && it.state != PeerState::Up);
+        let silent = self.list(silent.map(|it| &it.name));
+        let is_news = !silent.is_empty() && self.conversation.queue.is_empty();
+        is_news.then(|| format!("delivery is waiting for {silent}"))
     }
 
     /// Counts the participants that are online and offline, and can name them.
@@ -348,12 +349,12 @@ impl Page {
         let names = &self.conversation.columns.names;
         let node = names.short(&sanitize(&self.node)).to_owned();
         if self.disconnected.is_some() {
-            return format!("{node} · disconnected");
+            return node;
         }
 
         let all = self.conversation.presence.sorted();
-        let part = |word: &str, states: &[PeerState]| {
-            let matching = all.iter().filter(|(_, state)| states.contains(state));
+        let part = |word: &str, standings: &[Standing]| {
+            let matching = all.iter().filter(|(_, standing)| standings.contains(standing));
             let matching: Vec<&str> = matching.map(|(name, _)| names.short(name)).collect();
             match matching.len() {
                 0 => String::new(),
@@ -363,9 +364,10 @@ impl Page {
         };
 
         // The longest list comes last, because it may be cut off.
-        let offline = part("offline", &[PeerState::Down, PeerState::Left]);
-        let silent = part("silent", &[PeerState::Suspect]);
-        format!("{node}{offline}{silent}{}", part("online", &[PeerState::Up]))
+        let offline = part("offline", &[Standing::Offline, Standing::Left]);
+        let outside = part("not in the group", &[Standing::Outside]);
+        let silent = part("silent", &[Standing::Silent]);
+        format!("{node}{offline}{outside}{silent}{}", part("online", &[Standing::Online]))
     }
 
     fn list<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> String {

@@ -1,7 +1,13 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
-use super::connection::{NEW_GROUP, QUEUE_FULL, Queues, Update, not_delivered};
-use crate::input::{Command, Input};
+use super::{
+    connection::{NEW_GROUP, QUEUE_FULL, Queues, Update, not_delivered},
+    entry::Entry,
+};
+use crate::{
+    classic::unknown_command,
+    input::{Command, Input},
+};
 use roundelay_client::connection::NoAgent;
 use roundelay_program::{
     Shutdown,
@@ -9,7 +15,11 @@ use roundelay_program::{
 };
 use std::process::ExitCode;
 
-const HELP: &str = "type a message and press Enter; /quit leaves";
+const HELP: &str = "\
+TEXT          send TEXT to the group
+/send TEXT    the same, for a TEXT that begins with a slash
+/help         show this list
+/quit         leave";
 
 /// Sends the lines of the input and prints all messages, until the input has ended and its last
 /// line was delivered.
@@ -35,14 +45,14 @@ pub(super) async fn run(
     while !ended || pending > 0 || input.has_commands() || last < awaited {
         tokio::select! {
             command = input.command("/quit", pending > 0) => match command {
-                Command::Line(text) if text.trim().is_empty() => {}
-                Command::Line(text) if text.trim() == "/help" => output.line(HELP).await,
-                Command::Line(text) if text.starts_with('/') => {
-                    fail("unknown command; with --plain, the only command is /quit").await;
-                }
-                Command::Line(text) => match queues.texts.try_send(text) {
-                    Ok(()) => pending += 1,
-                    Err(_) => fail(QUEUE_FULL).await,
+                Command::Line(line) => match Entry::of(&line) {
+                    Entry::Blank => {}
+                    Entry::Command("/help", "") => output.line(HELP).await,
+                    Entry::Command(..) => fail(&unknown_command(&line, HELP)).await,
+                    Entry::Text(text) => match queues.texts.try_send(text.into()) {
+                        Ok(()) => pending += 1,
+                        Err(_) => fail(QUEUE_FULL).await,
+                    },
                 },
                 Command::Invalid(reason) => fail(&format!("not sent: {reason}")).await,
                 Command::Quit { at_once: true } => break,

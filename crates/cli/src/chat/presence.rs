@@ -1,60 +1,128 @@
-//! The participants of a chat: who is there, and who has come or gone.
+//! The participants of a chat: who is there, and who has come or gone. `presence.js` of the
+//! dashboard has the same rules.
 
-use crate::{report::MemberLine, screen::sanitize};
+use crate::{
+    report::{MemberLine, Role},
+    screen::sanitize,
+};
 use roundelay_program::output::PeerState;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    Online,
+    Silent,
+    /// The participant may be running, but the group works without it.
+    Outside,
+    Offline,
+    Left,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
     Left,
     WentOffline,
+    /// From here on, two ticks do not include this former member.
+    Removed,
+    Back,
     Joined,
 }
 
-/// The states by sanitized name. Empty until the agent has answered.
+#[derive(Clone, Copy)]
+struct Participant {
+    standing: Standing,
+    is_member: bool,
+}
+
+/// A participant that the agent does not list.
+const UNLISTED: Participant = Participant { standing: Standing::Left, is_member: false };
+
+/// All names are sanitized.
 #[derive(Default)]
-pub(super) struct Presence(BTreeMap<String, PeerState>);
+pub(super) struct Presence {
+    /// Empty until the agent has answered.
+    now: BTreeMap<String, Participant>,
+    /// The last list whose changes were reported.
+    reported: BTreeMap<String, Participant>,
+    /// The participants that were reported as offline or removed, and have not come back.
+    missed: BTreeSet<String>,
+}
 
 impl Presence {
-    pub(super) fn of(members: &[MemberLine]) -> Self {
-        Self(members.iter().map(|line| (sanitize(&line.name), line.state)).collect())
-    }
-
     pub(super) fn is_unknown(&self) -> bool {
-        self.0.is_empty()
+        self.now.is_empty()
     }
 
     /// All participants: those that are there come first, and p2 precedes p10.
-    pub(super) fn sorted(&self) -> Vec<(&str, PeerState)> {
-        let mut all: Vec<_> = self.0.iter().map(|(name, state)| (name.as_str(), *state)).collect();
-        all.sort_by_key(|(name, state)| (!is_there(*state), name.len()));
+    pub(super) fn sorted(&self) -> Vec<(&str, Standing)> {
+        let mut all: Vec<_> = self.now.iter().map(|(name, it)| (&**name, it.standing)).collect();
+        all.sort_by_key(|(name, standing)| (!standing.is_there(), name.len()));
         all
     }
 
-    /// The participants that have come or gone since `before`.
-    pub(super) fn changes(&self, before: &Self) -> BTreeMap<Change, Vec<String>> {
+    /// Takes a new list, and returns the participants that have come or gone.
+    pub(super) fn update(&mut self, members: &[MemberLine]) -> BTreeMap<Change, Vec<String>> {
+        self.now = members.iter().map(|it| (sanitize(&it.name), Participant::of(it))).collect();
+        if self.reported.is_empty() {
+            self.reported = self.now.clone();
+        }
+
+        // An agent without a group cannot tell who has left it.
         let mut changes = BTreeMap::<_, Vec<_>>::new();
-        if before.is_unknown() {
+        if !self.now.values().any(|it| it.standing.is_there()) {
             return changes;
         }
 
-        for name in self.0.keys().filter(|name| self.has(name) && !before.has(name)) {
-            changes.entry(Change::Joined).or_default().push(name.clone());
+        for name in self.now.keys().chain(self.reported.keys()).collect::<BTreeSet<_>>() {
+            let before = self.reported.get(name).unwrap_or(&UNLISTED);
+            for mut change in self.now.get(name).unwrap_or(&UNLISTED).changes_since(*before) {
+                match change {
+                    Change::Joined if self.missed.remove(name) => change = Change::Back,
+                    Change::WentOffline | Change::Removed => _ = self.missed.insert(name.clone()),
+                    _ => {}
+                }
+                changes.entry(change).or_default().push(name.clone());
+            }
         }
-        for name in before.0.keys().filter(|name| before.has(name) && !self.has(name)) {
-            let is_down = self.0.get(name) == Some(&PeerState::Down);
-            let change = if is_down { Change::WentOffline } else { Change::Left };
-            changes.entry(change).or_default().push(name.clone());
-        }
-        changes
-    }
 
-    fn has(&self, name: &str) -> bool {
-        self.0.get(name).copied().is_some_and(is_there)
+        self.reported = self.now.clone();
+        self.missed.retain(|name| self.now.contains_key(name));
+        changes
     }
 }
 
-/// A silent participant is still there: it usually answers again in a moment.
-fn is_there(state: PeerState) -> bool {
-    matches!(state, PeerState::Up | PeerState::Suspect)
+impl Standing {
+    /// A silent participant is still there: it usually answers again in a moment.
+    fn is_there(self) -> bool {
+        matches!(self, Self::Online | Self::Silent)
+    }
+}
+
+impl Participant {
+    fn of(line: &MemberLine) -> Self {
+        let standing = match line.state {
+            PeerState::Left => Standing::Left,
+            PeerState::Down => Standing::Offline,
+            _ if line.role == Role::Outside => Standing::Outside,
+            PeerState::Suspect => Standing::Silent,
+            PeerState::Up => Standing::Online,
+        };
+        Self { standing, is_member: line.role == Role::Member }
+    }
+
+    fn changes_since(self, before: Self) -> impl Iterator<Item = Change> {
+        let was_there = before.standing.is_there();
+        let has_left = was_there && self.standing == Standing::Left;
+        // A member that becomes an observer stays in the chat.
+        let is_out = !self.is_member && self.standing != Standing::Online;
+        let was_in = before.is_member && before.standing != Standing::Left;
+
+        let changes = [
+            (Change::Left, has_left),
+            (Change::WentOffline, was_there && self.standing == Standing::Offline),
+            (Change::Removed, was_in && is_out && !has_left),
+            (Change::Joined, !was_there && self.standing.is_there()),
+        ];
+        changes.into_iter().filter_map(|(change, applies)| applies.then_some(change))
+    }
 }

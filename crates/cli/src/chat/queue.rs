@@ -5,6 +5,9 @@ use crate::screen::sanitize;
 use ratatui::{style::Stylize as _, text::Line};
 use roundelay_client::api::v1;
 
+/// A longer text is shortened. The agent sends at least this many characters of it.
+const CHARS_MAX: usize = 60;
+
 #[derive(Default)]
 pub(super) struct Queue {
     messages: Vec<Waiting>,
@@ -19,6 +22,7 @@ struct Waiting {
     sender: String,
     /// The beginning of the text.
     text: String,
+    is_cut: bool,
 }
 
 impl Queue {
@@ -27,10 +31,10 @@ impl Queue {
             let sender = sanitize(&message.sender);
             columns.fit(0, message.time, &sender);
 
-            // The agent may have cut the text inside a character.
-            let text = String::from_utf8_lossy(&message.payload);
-            let text = sanitize(text.trim_end_matches(char::REPLACEMENT_CHARACTER));
-            Waiting { time: message.time, sender, text }
+            let sent = String::from_utf8_lossy(&message.payload);
+            let text: String = sent.chars().take(CHARS_MAX).collect();
+            let is_cut = text.len() < sent.len();
+            Waiting { time: message.time, sender, text: sanitize(&text), is_cut }
         });
 
         Self {
@@ -40,14 +44,19 @@ impl Queue {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
     pub(super) fn contains(&self, sender: &str, text: &str) -> bool {
         self.messages.iter().any(|it| it.sender == sender && text.starts_with(&it.text))
     }
 
     pub(super) fn rows(&self, columns: &Columns, width: usize) -> Vec<Line<'static>> {
         let mut rows = Vec::new();
-        for (index, Waiting { time, sender, text }) in self.messages.iter().enumerate() {
-            rows.extend(columns.pending(Some(*time), sender, text, width));
+        for (index, Waiting { time, sender, text, is_cut }) in self.messages.iter().enumerate() {
+            let text = format!("{text}{}", if *is_cut { "…" } else { "" });
+            rows.extend(columns.pending(Some(*time), sender, &text, width));
             if index == 0 {
                 let text = format!("waits for {}", columns.list(&self.awaited));
                 rows.extend(columns.remark("↳".yellow(), &text, width));

@@ -78,12 +78,30 @@ fn chat_survives_agent_restart() {
 }
 
 #[test]
+fn plain_chat_sends_no_command_and_no_cut_line() {
+    if !has_terminal() {
+        return;
+    }
+    let group = Group::listed(1, "");
+    let mut terminal = open(&group, "chat --plain");
+
+    terminal.press("/help\r/etc/hosts\r");
+    terminal.wait_text("/send TEXT ");
+    terminal.wait_text("unknown command \"/etc/hosts\"; put /send before it");
+    terminal.press(&format!("{}\r", "x".repeat(5000)));
+    terminal.wait_text("not sent: the terminal cuts a line off");
+    terminal.press("/send /etc/hosts\r");
+    terminal.wait_text("    1  web1: /etc/hosts");
+}
+
+#[test]
 fn screens_come_back_after_ctrl_z() {
     if !has_terminal() {
         return;
     }
     let group = Group::listed(1, "");
-    let open = |name| Terminal::in_shell(&group.dir, &format!("{name} --agent {}", group.address(0)));
+    let open =
+        |name| Terminal::in_shell(&group.dir, &format!("{name} --agent {}", group.address(0)));
 
     let mut chat = open("chat");
     chat.wait_text("web1 · 1 online");

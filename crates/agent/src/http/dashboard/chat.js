@@ -61,11 +61,12 @@ function messageRow(group, message, continues) {
 
     const isStable = message.place <= BigInt(group.ownState()?.order?.stable ?? 0);
     const missing = isStable ? [] : group.ring.filter((name) => !message.held.has(name));
-    const isEverywhere = group.ring.length > 0 && missing.length === 0;
+    // The line about a removal comes with the list of machines, and must precede the ticks that follow from it.
+    const isEverywhere = group.ring.length > 0 && missing.length === 0 && group.facts.parts.machines?.view === group.view;
 
     const receipt = item.querySelector(".receipt");
     setText(receipt, isEverywhere ? "✓✓" : "✓");
-    set(receipt, { title: isEverywhere ? `Every ${group.facts.member} has it` : `Not confirmed by ${firstNames(group, missing) || "the others"}` });
+    set(receipt, { title: isEverywhere ? `All ${group.facts.member}s that are still in the group have it` : `Not confirmed by ${firstNames(group, missing) || "the others"}` });
     item.classList.toggle("everywhere", isEverywhere);
   }
   return { key: `${message.position} ${message.time} ${message.text}`, make: () => bubble(group, message), update };
@@ -142,18 +143,12 @@ function waitingRows(group, drafts) {
 }
 
 /**
- * Says why no message can be delivered, if that is so.
+ * The header says for whom a peer waits. Its terminal knows whether `/start without` is possible, and names its condition.
  * @param {Group} group
  */
-function obstacle(group) {
-  const state = group.ownState();
-  if (!state || state.quorum || group.facts.isSilent) return "";
-  if (state.view) return `Messages wait until a majority of the ${group.facts.member}s can reach each other again.`;
-  if (!state.waiting_for.length) return `Messages wait until this ${group.facts.server} has joined the others.`;
-
-  // The terminal knows whether `/start without` is possible, and names its condition.
-  const remedy = group.facts.isClassic ? " The terminal of this peer says what you can do." : "";
-  return `The chat waits for ${firstNames(group, state.waiting_for)}.${remedy}`;
+function remedy(group) {
+  const waitsForStart = group.facts.isClassic && !group.facts.isSilent && group.ownState()?.waiting_for.length;
+  return waitsForStart ? "To start without the absent peers, see the terminal of this peer." : "";
 }
 
 /** @type {View["open"]} */
@@ -189,7 +184,8 @@ function open(root, group, redraw) {
   const lines = h("ol", { class: "talk", role: "log", "aria-label": "Messages", tabindex: 0, onscroll: redraw });
   const unread = h("button", { type: "button", class: "unread", onclick: follow });
   const stall = h("p", { class: "stall", role: "status" });
-  const form = composer("/api/send", `Message to all ${group.facts.member}s`, "Send", onSend);
+  const legend = `A message with … waits for its turn. With ✓ it has its position, and with ✓✓ all ${group.facts.member}s that are still in the group have it.`;
+  const form = composer("/api/send", `Message to all ${group.facts.member}s`, "Send", onSend, legend);
   const people = peopleList(group);
   const rule = `Sorted by Lamport time: a message waits until the clock of every ${group.facts.member} has reached its time.`;
   root.append(h("section", { class: "card conversation" },
@@ -206,7 +202,7 @@ function open(root, group, redraw) {
     const rows = [...deliveredRows(group), ...waitingRows(group, [...drafts])];
     keyed(lines, rows.length ? rows : [remarkRow("No messages yet. Write the first one.")], (/** @type {Row} */ row) => row.key,
       (/** @type {Row} */ row) => row.make(), (/** @type {HTMLElement} */ item, /** @type {Row} */ row) => row.update?.(item));
-    setText(stall, obstacle(group));
+    setText(stall, remedy(group));
     people.update();
 
     if (follows) {

@@ -1,37 +1,102 @@
 // @ts-check
-// An input line that sends its text through the agent.
+// An input line that sends its text through the agent. It has the rules of `roundelay chat`.
 
 import { h, setText } from "./draw.js";
 import { send } from "./source.js";
+
+const TEXT_BYTES_MAX = 16 << 10;
+const LINES_MAX = 1024;
+const HELP = "/send TEXT sends a TEXT that begins with a slash. Pasted lines become one message each.";
+
+/**
+ * Says why none of these texts is sent, if that is so.
+ * @param {string[]} texts
+ */
+function refusal(texts) {
+  if (texts.some((text) => new TextEncoder().encode(text).length > TEXT_BYTES_MAX)) {
+    return `not sent: a line can have at most ${TEXT_BYTES_MAX >> 10} KiB; roundelay send takes longer ones`;
+  }
+  return texts.length > LINES_MAX ? "not sent: too many lines at once; use roundelay chat < FILE" : "";
+}
+
+/** @param {string} word */
+function unknownCommand(word) {
+  if (word === "/send") return "/send needs a text: /send TEXT";
+  if (word === "/help") return "/help takes no arguments";
+  return `unknown command “${word}”; put /send before it to send it, or type /help`;
+}
 
 /**
  * @param {string} path
  * @param {string} label
  * @param {string} button
  * @param {(text: string) => (position: string | null) => void} [onSend] returns a callback for the result
+ * @param {string} [legend] further sentences for /help
  * @returns {HTMLFormElement}
  */
-export function composer(path, label, button, onSend) {
-  const input = h("input", { type: "text", maxlength: 4000, autocomplete: "off", placeholder: label, "aria-label": label });
-  const error = h("p", { class: "error", role: "alert" });
+export function composer(path, label, button, onSend, legend = "") {
+  const input = h("input", { type: "text", autocomplete: "off", placeholder: label, "aria-label": label, onpaste });
+  const help = h("p", { class: "help note", role: "status" });
+  const error = h("p", { class: "error text", role: "alert" });
+  /** Texts are sent one at a time to keep their order. */
+  let sending = Promise.resolve();
+
+  /** @param {string} text */
+  function enqueue(text) {
+    const done = onSend?.(text);
+
+    sending = sending.then(async () => {
+      const position = await send(path, text).catch((reason) => {
+        setText(error, `${error.textContent}\n“${text}” is not confirmed: ${reason.message}`.trimStart());
+        input.value ||= text;
+        return null;
+      });
+      done?.(position);
+    });
+  }
+
+  /**
+   * Sends all of these texts, or says why none is sent.
+   * @param {string[]} texts
+   */
+  function submit(texts) {
+    const reason = refusal(texts);
+    setText(error, reason);
+    if (!reason) texts.forEach(enqueue);
+    return !reason;
+  }
 
   /** @param {SubmitEvent} event */
-  async function onsubmit(event) {
+  function onsubmit(event) {
     event.preventDefault();
-    const text = input.value.trim();
-    if (!text) return;
-
-    input.value = "";
     input.focus();
+    /** @type {string} */
+    const line = input.value;
+    const [word] = line.trim().split(/\s/, 1);
+    const rest = line.trim().slice(word.length).trimStart();
+    if (!word) return;
+
+    const isHelp = line.trimEnd() === "/help";
+    setText(help, isHelp ? `${HELP} ${legend}` : "");
     setText(error, "");
 
-    const done = onSend?.(text);
-    const position = await send(path, text).catch((reason) => {
-      setText(error, `“${text}” is not confirmed: ${reason.message}`);
-      input.value ||= text;
-      return null;
-    });
-    done?.(position);
+    // A text that is refused stays in the input.
+    const isQuoted = word === "/send" && rest !== "";
+    if (line.startsWith("/") && !isQuoted && !isHelp) setText(error, unknownCommand(word));
+    else if (isHelp || submit([isQuoted ? rest : line])) input.value = "";
   }
-  return h("form", { class: "composer", onsubmit }, input, h("button", { type: "submit" }, button), error);
+
+  /**
+   * The input would join several lines. None of them is a command.
+   * @param {ClipboardEvent} event
+   */
+  function onpaste(event) {
+    const lines = (event.clipboardData?.getData("text/plain") ?? "").split(/[\r\n]/).filter((line) => line.trim());
+    if (lines.length < 2) return;
+
+    event.preventDefault();
+    if (confirm(`Send ${lines.length} lines as ${lines.length} messages?`)) submit(lines);
+  }
+
+  return h("form", { class: "composer", onsubmit }, input, h("button", { type: "submit" }, button), help, error);
 }

@@ -13,40 +13,61 @@ const ROLES = { member: "", observer: "observer", "not in the group": "waiting" 
 /** The list of machines can be this much behind the messages. */
 const LIST_DELAY_MS = 2000;
 
-/** A machine that does not respond still takes part, because messages wait for it. */
-const isPresent = (/** @type {Machine} */ { role, state }) => role !== "not in the group" && state !== "offline" && state !== "has left";
+/**
+ * A machine that does not respond still takes part, because messages wait for it.
+ * @param {Machine} [machine]
+ */
+const isPresent = (machine) => machine !== undefined && machine.role !== "not in the group" && machine.state !== "offline" && machine.state !== "has left";
+
+/**
+ * A member that becomes an observer stays in the chat.
+ * @param {Machine} [before]
+ * @param {Machine} [now]
+ */
+function isRemoved(before, now) {
+  const isObserving = now?.role === "observer" && now.state === "online";
+  return before?.role === "member" && before.state !== "has left" && now?.role !== "member" && !isObserving;
+}
 
 export class Presence {
   /** @type {Notice[]} */
   notices = [];
-  /** @type {Set<string> | null} */
-  #present = null;
+  /** @type {Map<string, Machine> | null} */
+  #reported = null;
+  /** @type {Set<string>} The machines that were reported as offline or removed, and have not come back. */
+  #missed = new Set();
   #count = 0;
 
   /**
-   * Compares a new list of machines with the previous one.
+   * Compares a new list of machines with the previous one, by the rules of `roundelay chat`.
    * @param {Map<string, Machine>} machines
    * @param {Message[]} messages
    * @param {number} time
    */
   update(machines, messages, time) {
-    const present = new Set([...machines.values()].filter(isPresent).map(({ name }) => name));
-    const before = this.#present ?? present;
+    const before = this.#reported ??= machines;
     // An agent without a group cannot tell who has left it.
-    if (before.size && !present.size) return;
-    this.#present = present;
+    if (![...machines.values()].some(isPresent)) return;
+    this.#reported = machines;
 
-    const joined = [...present].filter((name) => !before.has(name));
-    const gone = [...before].filter((name) => !present.has(name));
-    const hasLeft = (/** @type {string} */ name) => (machines.get(name)?.state ?? "has left") === "has left";
+    const came = [...machines.keys()].filter((name) => isPresent(machines.get(name)) && !isPresent(before.get(name)));
+    const back = came.filter((name) => this.#missed.has(name));
+    const gone = [...before.keys()].filter((name) => isPresent(before.get(name)) && !isPresent(machines.get(name)));
+    const left = gone.filter((name) => (machines.get(name)?.state ?? "has left") === "has left");
+    const offline = gone.filter((name) => machines.get(name)?.state === "offline");
+    const removed = [...before.keys()].filter((name) => isRemoved(before.get(name), machines.get(name)) && !left.includes(name));
+    this.#missed = new Set([...this.#missed, ...offline, ...removed].filter((name) => machines.has(name) && !came.includes(name)));
 
     const last = messages.at(-1)?.place ?? 0n;
     const isRecent = (/** @type {number | null} */ seen) => seen !== null && seen > performance.now() - LIST_DELAY_MS;
-    const greeting = messages.find(({ sender, held }) => joined.includes(sender) && [...held.values()].every(isRecent));
+    const greeting = messages.find(({ sender, held }) => came.includes(sender) && [...held.values()].every(isRecent));
+    const arrival = greeting ? greeting.place - 1n : last;
     const changes = [
-      { names: joined, verb: "joined", after: greeting ? greeting.place - 1n : last },
-      { names: gone.filter(hasLeft), verb: "left", after: last },
-      { names: gone.filter((name) => !hasLeft(name)), verb: "went offline", after: last },
+      { names: came.filter((name) => !back.includes(name)), verb: "joined", after: arrival },
+      { names: back, verb: `${back.length > 1 ? "are" : "is"} back`, after: arrival },
+      { names: left, verb: "left", after: last },
+      { names: offline, verb: "went offline", after: last },
+      { names: removed, verb: `${removed.length > 1 ? "were" : "was"} removed from the group`, after: last },
     ];
 
     const notices = changes.filter(({ names }) => names.length).map((change) => ({ ...change, time, number: this.#count++ }));
@@ -79,7 +100,8 @@ export function peopleList(group) {
     for (const [at, { name, state, role }] of listed.entries()) {
       const activity = clocks.has(name) ? `clock ${digits(clocks.get(name))}` : ROLES[role];
       const note = items.children[at].lastChild;
-      setText(note, state === "online" ? activity : state);
+      const absence = state === "not responding" && role === "not in the group" ? role : state;
+      setText(note, state === "online" ? activity : absence);
       note.classList.toggle("awaited", Boolean(order?.waits_for.includes(name)));
     }
   };

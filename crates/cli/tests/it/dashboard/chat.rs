@@ -19,7 +19,8 @@ fn address_of_a_peer_opens_the_conversation() {
     let first = dir.start_node(&line(NAMES[0]));
 
     browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
-    browser.wait_text(".stall", "The chat waits for ip-10-9-");
+    browser.wait_text("#health", "Waiting for ip-10-9-");
+    browser.wait_text(".stall", "see the terminal of this peer");
     browser.wait_text(".people", "1 of 5 online");
     let views = "return [...document.querySelectorAll('nav a')].map((it) => it.textContent)";
     assert_eq!(browser.run(views), json!(["Chat", "Order"]));

@@ -5,6 +5,7 @@ use crate::harness::{
     terminal::{Terminal, has_terminal},
     web::Browser,
 };
+use serde_json::json;
 
 #[test]
 fn browser_terminal_and_peer_chat() {
@@ -45,7 +46,56 @@ fn browser_terminal_and_peer_chat() {
         "const talk = document.querySelector('.talk'), last = talk.lastChild.getBoundingClientRect(); \
          return talk.scrollHeight > 2 * talk.clientHeight && last.bottom <= talk.getBoundingClientRect().bottom + 1",
     );
+
+    peers[2].signal("STOP");
+    terminal.wait_text("← │ p3 was removed from the group");
+    browser.wait_text(".talk", "p3 was removed from the group");
+    peers[2].signal("CONT");
+    terminal.wait_text("→ │ p3 is back");
+    browser.wait_text(".talk", "p3 is back");
+
     terminal.press("/quit\r");
     terminal.expect_restored();
     end_all(&mut peers, "/quit");
+}
+
+/// The tests in `chat/draw.rs` check the same rules for the terminal.
+#[test]
+fn browser_sends_no_command_and_no_cut_text() {
+    let Some(browser) = Browser::start() else { return };
+    let (dir, ports) = Dir::listing(["p1"]);
+    let mut peer = dir.start_node("multicast p1 --no-generate");
+    browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
+    browser.wait_health("The only peer is online");
+    let input = "document.querySelector('.composer input')";
+    let insert = |text: &str| {
+        browser.run(&format!("{input}.select()"));
+        browser.devtools("Input.insertText", &json!({ "text": text }));
+        browser.type_keys("\u{e007}");
+    };
+
+    insert("/help");
+    browser.wait_text(".composer", "/send TEXT");
+    insert("/etc/hosts");
+    browser.wait_text(".composer", "unknown command “/etc/hosts”; put /send before it");
+    insert("/send /etc/hosts");
+    assert_eq!(peer.find_message("/etc/hosts")["position"], 1);
+
+    let longest = "ä".repeat(8 << 10);
+    insert(&format!("{longest}!"));
+    browser.wait_text(".composer", "not sent: a line can have at most 16 KiB");
+    browser.type_keys("\u{e003}\u{e007}");
+    assert_eq!(peer.find_message(&longest)["position"], 2);
+
+    let question = browser.run(&format!(
+        r"const clipboardData = new DataTransfer();
+          clipboardData.setData('text/plain', 'a\r\n\r\n/quit\n');
+          window.confirm = (text) => (window.question = text);
+          {input}.dispatchEvent(new ClipboardEvent('paste', {{ clipboardData }}));
+          return question"
+    ));
+    assert_eq!(question, "Send 2 lines as 2 messages?");
+    assert_eq!(peer.find_message("a")["position"], 3);
+    assert_eq!(peer.find_message("/quit")["position"], 4);
+    browser.expect_no_errors();
 }
