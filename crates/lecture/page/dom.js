@@ -7,6 +7,26 @@
 /** The hues of the members. Red is reserved for harm, and gold for the token. */
 const HUES = [255, 155, 315, 205, 285, 125, 340, 230, 180];
 
+/** These characters change the direction of all text after them. Right-to-left letters and marks need none of them. */
+const DIRECTION_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;
+
+/**
+ * Escapes as the commands do, so that the text of a script cannot reverse the sentence around it.
+ * @param {string} text
+ */
+function safe(text) {
+  return text.replace(DIRECTION_CONTROLS, (control) => `\\u{${control.charCodeAt(0).toString(16)}}`);
+}
+
+/**
+ * Changes the text only if it differs, because a screen reader would repeat it.
+ * @param {HTMLElement} element
+ * @param {string} text
+ */
+export function setText(element, text) {
+  if (element.textContent !== safe(text)) element.textContent = safe(text);
+}
+
 /**
  * Creates an element of HTML. The attribute `member` gives it the color of a member.
  * @template {keyof HTMLElementTagNameMap} Tag
@@ -42,9 +62,13 @@ function fill(element, { member, ...attributes }, children) {
 
   for (const [name, value] of Object.entries(attributes)) {
     if (value === false || value === null || value === undefined) continue;
-    element.setAttribute(name, value === true ? "" : String(value));
+    const text = value === true ? "" : String(value);
+    element.setAttribute(name, name === "title" ? safe(text) : text);
   }
-  element.append(...children.filter((child) => typeof child === "string" || child instanceof Node));
+
+  for (const child of children) {
+    if (child) element.append(typeof child === "string" ? safe(child) : child);
+  }
   return element;
 }
 

@@ -2,7 +2,7 @@
 // Connects the parts of the page: opens the run that the address names, draws it, and handles the controls.
 
 import { actionButtons, button } from "./actions.js";
-import { html, part, replace } from "./dom.js";
+import { html, part, replace, setText } from "./dom.js";
 import { firstRun } from "./engine.js";
 import { address, currentLink, namesRun, parse } from "./link.js";
 import { drawMenu, ruleChoice, TITLES } from "./menu.js";
@@ -75,8 +75,8 @@ function report(error) {
   const isPanic = error instanceof WebAssembly.RuntimeError;
 
   part("problem").hidden = false;
-  part("problem").textContent = `This run cannot be shown: ${isPanic ? "the simulated code has failed an assertion" : reason}.`;
-  if (!player) part("caption").textContent = "";
+  setText(part("problem"), `This run cannot be shown: ${isPanic ? "the simulated code has failed an assertion" : reason}.`);
+  if (!player) setText(part("caption"), "");
   if (!player && catalog) drawMenu(catalog, null, open);
   return null;
 }
@@ -91,11 +91,10 @@ function draw() {
   document.body.classList.toggle("harm", scene.harm !== null);
   drawRule(show, step.film.without);
 
-  // A screen reader would repeat a sentence that is set again.
-  if (part("caption").textContent !== step.text) part("caption").textContent = step.text;
-  part("place").textContent = show.isFree ? `${(time / 1000).toFixed(2)} s` : `${player.index + 1} of ${show.steps.length}`;
-  part("play").textContent = player.isPlaying ? "Pause" : "Play";
-  part("next").textContent = player.isAtEnd && !show.isFree ? (neighbor(1) ? "Next lesson" : "Free play") : "Next";
+  setText(part("caption"), step.text);
+  setText(part("place"), show.isFree ? `${(time / 1000).toFixed(2)} s` : `${player.index + 1} of ${show.steps.length}`);
+  setText(part("play"), player.isPlaying ? "Pause" : "Play");
+  setText(part("next"), player.isAtEnd && !show.isFree ? (neighbor(1) ? "Next lesson" : "Free play") : "Next");
   part("next").ariaDisabled = String(player.isAtEnd && show.isFree);
   Object.assign(slider, { min: step.film.begin, max: step.film.end, value: time });
 }
@@ -117,7 +116,7 @@ function onRest() {
   const { show, step, time, index } = player;
 
   show.link = show.isFree ? { ...show.link, at: String(time) } : { ...show.link, step: String(index + 1) };
-  part("transcript").textContent = step.film.transcript;
+  setText(part("transcript"), step.film.transcript);
   drawActions(player);
 
   // Browsers limit how often a page may change its address.

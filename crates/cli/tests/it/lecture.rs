@@ -402,6 +402,24 @@ fn program_serves_the_same_page() {
 }
 
 #[test]
+fn script_cannot_reverse_a_sentence() {
+    let Some(browser) = Browser::start() else { return };
+    let dir = Dir::new();
+    let script = "# Hi\u{202e}.\nnodes a b\nparts gossip\nat 1s b: publish שלום\u{2067}\nuntil 2s";
+    dir.write("own.txt", script);
+    let (_play, address) = serve_by_program(&dir, "own.txt");
+    let reader = Reader::new(browser, address);
+
+    reader.open("");
+    reader.browser.expect_no_direction_controls();
+    reader.step_to(r"a hears “שלום\u{2067}”.");
+    reader.browser.expect_no_direction_controls();
+
+    reader.open("#lesson=%E2%80%AE");
+    assert_contains(&reader.text("#problem"), r"there is no lesson \u{202e};");
+}
+
+#[test]
 fn released_paths_serve_local_pages_only() {
     let dir = Dir::new();
     let (mut play, address) = serve_by_program(&dir, "lost-holder");

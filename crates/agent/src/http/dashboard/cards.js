@@ -83,21 +83,20 @@ export function updateTimes(root, { facts }) {
 }
 
 /**
- * A card that shows a part of the picture. Its function `update` dims and dates it while that part is in doubt.
+ * A card that shows a part of the picture. Its function `update` dims it while that part is in doubt.
  * @param {Group} group
  * @param {{ part: keyof Parts, kind?: string, head: Child[] }} options
  * @param {Child[]} content
  * @returns {HTMLElement & { update(): void }}
  */
 export function card(group, { part, kind = "", head }, ...content) {
-  const doubt = h("p", { class: "doubt" });
+  const unknown = h("p", { class: "none" }, "Not known at the moment.");
   const facts = h("div", { class: "facts" }, ...content);
-  const section = h("section", { class: `card ${kind}`, "data-part": part }, h("div", { class: "head" }, ...head), doubt, facts);
+  const section = h("section", { class: `card ${kind}`, "data-part": part }, h("div", { class: "head" }, ...head), facts, unknown);
 
   section.update = () => {
-    const text = group.facts.doubt(part);
-    setText(doubt, text);
-    section.classList.toggle("old", text !== "");
+    section.classList.toggle("old", group.facts.isInDoubt(part));
+    set(unknown, { hidden: group.facts.parts[part] ? "" : null });
     set(facts, { hidden: group.facts.parts[part] ? null : "" });
     updateTimes(facts, group);
   };

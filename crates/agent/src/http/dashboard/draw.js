@@ -2,6 +2,14 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
+/** These characters change the direction of all text after them. Right-to-left letters and marks need none of them. */
+const DIRECTION_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;
+/** The attributes that people read. */
+const TEXT_ATTRIBUTES = ["title", "aria-label"];
+
+/** Escapes as the commands do, so that a user's text cannot reverse the sentence around it. */
+const safe = (text) => (typeof text === "string" ? text.replace(DIRECTION_CONTROLS, (c) => `\\u{${c.charCodeAt(0).toString(16)}}`) : text);
+
 /** Creates an HTML element: h("p", { class: "note" }, "text", child). */
 export const h = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
 
@@ -10,13 +18,14 @@ export const s = (tag, attributes, ...children) => fill(document.createElementNS
 
 function fill(node, attributes, children) {
   set(node, attributes ?? {});
-  node.append(...children);
+  node.append(...children.map(safe));
   return node;
 }
 
 /** Sets attributes. "on…" adds a listener, "--…" sets a CSS property. */
 export function set(node, attributes) {
-  for (const [name, value] of Object.entries(attributes)) {
+  for (const [name, given] of Object.entries(attributes)) {
+    const value = TEXT_ATTRIBUTES.includes(name) ? safe(given) : given;
     if (name.startsWith("on")) node.addEventListener(name.slice(2), value);
     else if (name.startsWith("--")) node.style.setProperty(name, value);
     else if (value === false || value == null) node.removeAttribute(name);
@@ -27,7 +36,8 @@ export function set(node, attributes) {
 
 /** Changes the text only if it differs, so that nothing is announced or drawn twice. */
 export function setText(node, text) {
-  if (node.textContent !== text) node.textContent = text;
+  const shown = safe(text);
+  if (node.textContent !== shown) node.textContent = shown;
 }
 
 /** Makes these items the children of a node. Each item keeps its element as long as it exists. */
@@ -60,7 +70,7 @@ export const labelWidth = (group, names) => Math.max(4, ...names.map((name) => g
 
 /** A member's name in its color. */
 export const chip = (group, name) =>
-  h("span", { class: "chip", "--hue": group.hue(name), title: name }, group.label(name));
+  h("span", { class: "chip", "--hue": group.hue(name), title: name, "data-name": name }, group.label(name));
 
 /** Formats a number with thin spaces between thousands. */
 export const digits = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, "\u2009");

@@ -57,15 +57,25 @@ export class Facts {
   }
 
   /**
-   * Says why a part may be wrong, and how old it is. Empty if it is current.
+   * Whether a part is missing, or may be wrong.
    * @param {keyof Parts} name
    */
-  doubt(name) {
-    const fresh = this.freshness[name];
-    const reason = this.isSilent ? "the agent does not answer" : fresh?.doubt?.replaceAll("`", "");
+  isInDoubt(name) {
+    return this.isSilent || !this.freshness[name] || Boolean(this.freshness[name].doubt);
+  }
 
-    if (!reason) return fresh ? "" : "Asking the agent…";
-    return fresh?.read_ms ? `May be out of date: ${reason}. Read at ${this.clock(fresh.read_ms)}.` : `Unknown: ${reason}.`;
+  /**
+   * The one sentence for a page with these parts if any may be wrong. It repeats nothing that the summary says.
+   * @param {(keyof Parts)[]} names
+   * @param {boolean} lacksMajority
+   */
+  doubt(names, lacksMajority) {
+    const fresh = names.map((name) => this.freshness[name]).find((one) => one?.doubt);
+    if (!fresh?.doubt || this.isSilent) return "";
+    if (lacksMajority && !this.isInDoubt("health")) return "The gray cards may be out of date.";
+
+    const reason = fresh.doubt.replaceAll("`", "");
+    return fresh.read_ms ? `The gray cards may be out of date: ${reason}. Read at ${this.clock(fresh.read_ms)}.` : `Unknown: ${reason}.`;
   }
 
   /** The state of the group in one line, with its color. */
@@ -77,7 +87,7 @@ export class Facts {
       const since = this.time ? ` since ${this.clock(this.time)}` : "";
       return { level: "bad", text: `No answer from ${health?.node ?? "the agent"}${since}` };
     }
-    if (!health || this.doubt("health")) return { level: "plain", text: `Asking the ${this.server}…` };
+    if (!health || this.isInDoubt("health")) return { level: "plain", text: `Asking the ${this.server}…` };
     return { level: health.level, text: health.summary };
   }
 }

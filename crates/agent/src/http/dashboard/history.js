@@ -36,7 +36,7 @@ export function timeline(group) {
     const width = picture.clientWidth - left;
     const x = (/** @type {number} */ time) => left + width * Math.min(Math.max(1 - (now - time) / WINDOW_MS, 0), 1);
     // The bar of a holder grows only while the agent confirms it.
-    const confirmed = facts.doubt("locks") ? (facts.freshness.locks?.read_ms ?? facts.time) : now;
+    const confirmed = facts.isInDoubt("locks") ? (facts.freshness.locks?.read_ms ?? facts.time) : now;
 
     set(unwatched, { d: `M${left} 0H${x(facts.parts.locks?.watched_ms ?? now)}V${names.length * LINE}H${left}` });
     for (const [at, grant] of grants.entries()) {

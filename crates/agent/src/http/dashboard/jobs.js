@@ -53,7 +53,7 @@ function jobItem(group, job, opened) {
 
 /** @param {Group} group */
 export const noJobs = ({ facts }) =>
-  (facts.doubt("jobs") ? "The agent knows of no job." : "No jobs. roundelay lock NAME --schedule @daily -- COMMAND creates one.");
+  (facts.isInDoubt("jobs") ? "The agent knows of no job." : "No jobs. roundelay lock NAME --schedule @daily -- COMMAND creates one.");
 
 /** @type {View["open"]} */
 function open(root, group, redraw) {

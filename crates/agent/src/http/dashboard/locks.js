@@ -52,7 +52,8 @@ function open(root, group, redraw) {
     const { list, total, notes: texts } = group.facts.parts.locks ?? { list: [], total: 0, notes: [] };
     const found = list.filter((lock) => search.accepts(lock.name, ...[...lock.holders, ...lock.waiters].map((one) => one.name)));
 
-    show(notes, texts, (text) => h("li", {}, text));
+    // A doubt about the whole list includes those about single machines.
+    show(notes, group.facts.isInDoubt("locks") ? [] : texts, (text) => h("li", {}, text));
     rows.update(found, list.length ? "No lock matches." : noLocks(group));
     setText(rest, total > list.length ? `${digits(total - list.length)} more are not shown or searched; roundelay locks lists all.` : "");
     frame.update();
@@ -61,7 +62,7 @@ function open(root, group, redraw) {
 
 /** @param {Group} group */
 export const noLocks = ({ facts }) =>
-  (facts.doubt("locks") || facts.parts.locks?.notes.length ? "The agent knows of no lock." : "No lock is in use.");
+  (facts.isInDoubt("locks") || facts.parts.locks?.notes.length ? "The agent knows of no lock." : "No lock is in use.");
 
 /** @type {View} */
 export default { title: "Locks", open };

@@ -25,6 +25,7 @@ const group = new Group();
 const main = document.getElementById("main");
 const nav = document.querySelector("nav");
 const health = document.getElementById("health");
+const doubt = document.getElementById("doubt");
 const story = storyCard(group, redraw);
 main.before(story);
 let draw = () => {};
@@ -44,9 +45,12 @@ function drawPage() {
   story.update();
   open();
   draw();
+  const [, shown] = opened;
+  const parts = [...main.querySelectorAll("[data-part]")].map((card) => card.dataset.part);
+  setText(doubt, shown.facts.doubt(parts, shown.ownState()?.quorum === false));
   if (labeled !== group.facts.parts.machines) {
     labeled = group.facts.parts.machines;
-    for (const chip of main.querySelectorAll(".chip")) setText(chip, group.label(chip.title));
+    for (const chip of main.querySelectorAll(".chip")) setText(chip, group.label(chip.dataset.name));
   }
 }
 

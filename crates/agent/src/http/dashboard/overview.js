@@ -46,6 +46,8 @@ function health(group) {
   function fill() {
     const { level, text } = group.facts.summary();
     setText(title, text);
+    // The header leaves a problem to this title.
+    set(title, { "aria-live": level === "bad" ? "polite" : null });
     set(frame, { "data-level": level });
     set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
 

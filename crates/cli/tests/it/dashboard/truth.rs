@@ -91,6 +91,11 @@ impl Page {
         self.browser.wait_text("main", text);
     }
 
+    fn says_once(&self, view: &str, text: &str) {
+        self.browser.show(view);
+        self.browser.wait(&format!("return document.body.innerText.split({text:?}).length === 2"));
+    }
+
     /// Checks that each page works, fits a phone, and is readable.
     fn inspect(&self, situation: &str) {
         let browser = &self.browser;
@@ -131,6 +136,7 @@ fn page_agrees_with_the_commands() {
         frozen_agent,
         fleet_of_observers,
         subscribers_and_values,
+        texts_with_direction_controls,
     ] {
         case(&mut page);
         page.browser.expect_no_errors();
@@ -238,8 +244,12 @@ fn lease_and_lost_majority(page: &mut Page) {
     let waiter = group.spawn(0, "lock other -- true");
     page.see("locks", "nobody gets it until the group has a majority again");
     page.matches_locks(&group, "other", &[], &["web1"]);
-    page.browser
-        .wait_text(".old .doubt", "cannot reach a majority of the group (no answer from web2");
+    for view in ["overview", "jobs", "messages", "ring", "locks"] {
+        page.says_once(view, "out of date");
+    }
+    for view in ["overview", "chat", "locks"] {
+        page.says_once(view, "No majority");
+    }
     assert_eq!(
         page.browser.run("return document.querySelector('main').innerText.includes('free')"),
         false
@@ -262,9 +272,10 @@ fn frozen_agent(page: &mut Page) {
 
     group[0].signal("STOP");
     let since = Instant::now();
-    page.browser.wait_text("#health", "No answer from web1 since");
+    page.says_once("overview", "No answer from web1 since");
     println!("the page noticed the silence after {:?}", since.elapsed());
     page.browser.wait_count(".card:not(.old)", 0);
+    assert_eq!(page.browser.run("return document.body.innerText.match(/answer/g).length"), 1);
     page.inspect("frozen");
 
     group[0].signal("CONT");
@@ -343,4 +354,24 @@ fn subscribers_and_values(page: &mut Page) {
     page.see("messages", "config\tv7\tweb1");
 
     page.inspect("messages");
+}
+
+fn texts_with_direction_controls(page: &mut Page) {
+    let group = Group::joined(1, "");
+    page.open(&group, 0);
+    page.browser.wait_feeds(&["web1"]);
+    let text = "שלום\u{2069}\u{202e}\u{2067}";
+    let shown = r"שלום\u{2069}\u{202e}\u{2067}";
+
+    group.run(0, &format!("lock {text} --every 1h -- false"));
+    let _holder = hold_with(&group, 0, &format!("{text} --note {text}"));
+    group.ok(0, &format!("publish {text} {text} --retain"));
+    group.ok(0, &format!("send {text}"));
+
+    for view in PAGES.into_iter().filter(|view| *view != "machines") {
+        page.see(view, shown);
+        page.browser.expect_no_direction_controls();
+    }
+    let direction = "return getComputedStyle(document.querySelector('.said p')).direction";
+    assert_eq!(page.browser.run(direction), "rtl");
 }

@@ -197,6 +197,16 @@ impl Browser {
         assert_eq!(self.run("return failed"), json!([]));
     }
 
+    /// Checks that no text or tooltip has a character that could reverse the words after it.
+    #[track_caller]
+    pub(crate) fn expect_no_direction_controls(&self) {
+        let found = self.run(
+            r"const titles = [...document.querySelectorAll('[title]')].map((it) => it.title);
+              return [document.body.textContent, ...titles].join().match(/.{0,30}[\u202a-\u202e\u2066-\u2069]/g)",
+        );
+        assert_eq!(found, Value::Null);
+    }
+
     /// Waits until the dashboard describes its group with this text.
     pub(crate) fn wait_health(&self, text: &str) {
         self.wait(&format!("return document.querySelector('#health').textContent === {text:?}"));
