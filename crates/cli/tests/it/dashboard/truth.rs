@@ -244,12 +244,7 @@ fn lease_and_lost_majority(page: &mut Page) {
     let waiter = group.spawn(0, "lock other -- true");
     page.see("locks", "nobody gets it until the group has a majority again");
     page.matches_locks(&group, "other", &[], &["web1"]);
-    for view in ["overview", "jobs", "messages", "ring", "locks"] {
-        page.says_once(view, "out of date");
-    }
-    for view in ["overview", "chat", "locks"] {
-        page.says_once(view, "No majority");
-    }
+    page.says_once("locks", "out of date");
     assert_eq!(
         page.browser.run("return document.querySelector('main').innerText.includes('free')"),
         false
@@ -262,6 +257,10 @@ fn lease_and_lost_majority(page: &mut Page) {
 
     waiter.wait_stderr("no answer from web2, web3");
     page.matches_doctor(&group);
+    for view in ["overview", "jobs", "messages", "ring"] {
+        page.says_once(view, "out of date");
+        page.says_once(view, "No majority");
+    }
     page.inspect("cut-off");
 }
 
