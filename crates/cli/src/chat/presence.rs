@@ -1,5 +1,5 @@
-//! The participants of a chat: who is there, and who has come or gone. `presence.js` of the
-//! dashboard has the same rules.
+//! The participants of a chat, and their comings and goings. `presence.js` of the dashboard has the
+//! same rules.
 
 use crate::{
     report::{MemberLine, Role},
