@@ -3,7 +3,7 @@
 
 #![expect(clippy::cast_precision_loss, reason = "coordinates in a drawing")]
 
-use roundelay_program::Usage;
+use roundelay_program::{Usage, output};
 use std::{fmt::Write as _, fs, path::Path};
 
 /// Colors that are easy to tell apart in light and dark mode.
@@ -268,9 +268,11 @@ pub(crate) fn color(index: usize) -> &'static str {
     COLORS[index % COLORS.len()]
 }
 
-/// Escapes text for HTML, including attribute values.
+/// Escapes text for HTML, including attribute values. As on a terminal, no character of it can
+/// reverse the words after it.
 pub(crate) fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;");
+    let lines: Vec<String> = text.lines().map(output::escape).collect();
+    let text = lines.join("\n").replace('&', "&amp;").replace('<', "&lt;");
     text.replace('>', "&gt;").replace('"', "&quot;")
 }
 
@@ -298,7 +300,7 @@ mod tests {
 
     #[test]
     fn texts_are_escaped() {
-        let hostile = "<script>\"&";
+        let hostile = "<script>\"&\u{202e}";
         let mut page = Page::new(hostile, hostile);
         page.code(hostile);
         page.heading(hostile);
@@ -312,7 +314,7 @@ mod tests {
             spans(hostile, &[Span { name, points: vec![(3.0, text)] }], |power| power.to_string()),
         ]);
         let html = page.0.replace(&escape(&command_line()), "");
-        for forbidden in ["<script", "http", "src=", "url(", "NaN", "inf"] {
+        for forbidden in ["<script", "http", "src=", "url(", "NaN", "inf", "\u{202e}"] {
             assert!(!html.contains(forbidden), "{forbidden} in {html}");
         }
     }
