@@ -96,6 +96,12 @@ mod tests {
     }
 
     #[test]
+    fn short_help_mentions_the_lecture() {
+        let help = command().render_help().to_string();
+        assert!(help.contains("\n  sim play     Open the lecture"), "{help}");
+    }
+
+    #[test]
     fn long_help_has_all_flags_and_commands() {
         for (name, mut command) in all() {
             let help = command.render_long_help().to_string();

@@ -20,13 +20,16 @@ pub(crate) const RARE: [Group; 2] = [
     ("Other", &["config", "completions", "man", "sim", "trace", "bench", "maelstrom"]),
 ];
 
+/// Ends the everyday commands. `sim` itself is a rare one, but its lecture is for newcomers.
+const LECTURE: &str = "  sim play     Open the lecture on the three algorithms in a browser";
+
 pub(super) const WIDTH: usize = 80;
 const NAME_WIDTH: usize = 13;
 
 /// Adds the list to the help of `roundelay` itself.
 pub(super) fn add(root: Command) -> Command {
     let heading = *root.get_styles().get_header();
-    let everyday = list(&root, &EVERYDAY);
+    let everyday = format!("{}\n{LECTURE}", list(&root, &EVERYDAY));
     let all = format!("{everyday}\n\n{}", list(&root, &RARE));
 
     // The list needs `before-help`, which has a short and a long form. So the examples move into the template.
