@@ -17,7 +17,7 @@ as_user="setpriv --reuid roundelay --regid roundelay --clear-groups"
 dpkg --no-triggers --install "$1"
 ROUNDELAY_CONFIG=/dev/null $as_user sh -c "$walk" walk 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 
-# The steps of docs/setup.md.
+# The steps of docs/group.md.
 ip address add 10.0.0.4/32 dev lo
 roundelay key generate
 install -o roundelay -m 600 group.key /etc/roundelay/

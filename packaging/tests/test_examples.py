@@ -16,11 +16,12 @@ from transcripts import BLOCK, blocks, help_examples, help_text, is_same_output
 
 WITH_TRANSCRIPTS = ["README", "classic", "locks", "standby", "jobs", "messages", "values"]
 GUIDES = [*WITH_TRANSCRIPTS, "install", "concepts", "python", "rust", "library", "clients"]
+OPERATIONS = ["group", "monitoring", "troubleshooting", "scripts", "message-rules", "group-rules"]
 
-#: Terms of the internals, each with the guides that need it for a released interface.
+#: Terms of the internals, each with the pages that need it for a released interface or an exact rule.
 INTERNAL_TERMS = {
     r"(a|the|detached|no|its|of) holds?": ["library", "clients"],
-    r"ordinary locks?": ["clients"],
+    r"ordinary locks?": ["clients", "group-rules"],
     r"nodes?(?!\.js)|peers?": ["library", "classic"],
     r"(its|their|a|the|saved|free) places?": [],
     r"rumors?|strays?|quorum|fleet|leases?|fences?|audience|allowance|out of turn|given up|neighbours?": [],
@@ -107,7 +108,7 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
             assert (name, block.language) in tested, block.text
 
 
-@pytest.mark.parametrize("name", [*GUIDES, "setup", "fleets", "monitoring", "troubleshooting", "delivery"])
+@pytest.mark.parametrize("name", [*GUIDES, *OPERATIONS])
 def test_guides_avoid_internal_terms(name: str) -> None:
     prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "…", BLOCK.sub("", page(name).read_text()))
     prose = " ".join(prose.replace("*", "").split())

@@ -29,9 +29,18 @@ def test_links_lead_somewhere(page: Path) -> None:
         assert not anchor or anchor in anchors(target), link
 
 
+def test_help_and_comments_name_pages_that_exist() -> None:
+    patterns = ["crates/**/*.rs", "python/tests/*.py", "packaging/**/*.sh", "deploy/*.*"]
+    sources = [source for pattern in patterns for source in ROOT.glob(pattern)]
+    named = {name for source in sources for name in re.findall(r"docs/[\w/-]+\.md", source.read_text())}
+
+    assert named
+    assert [name for name in named if not (ROOT / name).exists()] == []
+
+
 def test_each_guarantee_links_to_its_check() -> None:
-    first_screen = prose(ROOT / "docs/guarantees.md").split("\n## ")[0]
-    _header, _rule, *guarantees = re.findall(r"^\|.*", first_screen, flags=re.MULTILINE)
+    section = prose(ROOT / "docs/concepts.md").split("\n## Guarantees\n")[1].split("\n## ")[0]
+    _header, _rule, *guarantees = re.findall(r"^\|.*", section, flags=re.MULTILINE)
 
     assert guarantees
     assert [row for row in guarantees if not row.endswith(".rs) |")] == []

@@ -1,4 +1,4 @@
-"""Walks the table of docs/outages.md, on a member and on an observer."""
+"""Walks the table "When the agent is away" of docs/scripts.md, on a member and on an observer."""
 
 import signal
 import time

@@ -1,4 +1,4 @@
-//! A connection to the agent that survives its restart. This implements the table in `docs/outages.md`.
+//! A connection to the agent that survives its restart. This implements the table in `docs/scripts.md`.
 
 pub use crate::{
     explanation::Postponed,

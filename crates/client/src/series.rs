@@ -1,4 +1,4 @@
-//! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/outages.md`).
+//! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/message-rules.md`).
 
 use crate::{
     ErrorKind,

@@ -1,4 +1,4 @@
-//! Says what a call waits for, while it waits and when its time is over (`docs/outages.md`).
+//! Says what a call waits for, while it waits and when its time is over (`docs/scripts.md`).
 
 pub use crate::under_lock::LOCK;
 

@@ -13,7 +13,7 @@ pub(crate) enum Storage {
     Durable,
 }
 
-/// The ways of `docs/fleets.md` for agents to find each other.
+/// The ways of `docs/group.md` for agents to find each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum List {
     File,

@@ -1,6 +1,6 @@
 //! The reasons why a failed check does not fail its run.
 
-/// An exception in `docs/guarantees.md`. It counts only if a check has failed because of it.
+/// An exception to the guarantees of `docs/concepts.md`. It counts only if a check has failed because of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Excuse {
     /// All machines that can be members have lost their data, so that they create a new group or wait for ever.

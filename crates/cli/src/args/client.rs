@@ -270,7 +270,7 @@ Examples:
   roundelay subscribe reports --save inbox         one file per message
 
 The command begins with the values of its topics. It survives a short restart of its agent, and with --as \
-a long one; see docs/outages.md. A restarted agent gets the messages that the others still store. The command reports \
+a long one; see docs/scripts.md. A restarted agent gets the messages that the others still store. The command reports \
 messages that are no longer stored.
 
 The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \

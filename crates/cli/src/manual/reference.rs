@@ -1,4 +1,4 @@
-//! Generates the pages of commands and settings from the help, and checks that they are current.
+//! Generates the pages of commands from the help, and checks that they are current.
 
 use crate::{
     args::help::{
@@ -10,7 +10,7 @@ use crate::{
 };
 use clap::{Arg, Command, builder::StyledStr};
 use regex::{Captures, Regex};
-use std::{env, fmt::Write as _, fs, path::Path, sync::LazyLock};
+use std::{collections::BTreeMap, env, fmt::Write as _, fs, path::Path, sync::LazyLock};
 
 const UPDATE: &str = "UPDATE_GOLDEN=1 cargo test --workspace --lib reference";
 const WIDTH: usize = 120;
@@ -18,6 +18,12 @@ const WIDTH: usize = 120;
 /// These commands test and measure Roundelay itself, so their page is among the internals.
 const TOOLS: [&str; 4] = ["sim", "trace", "bench", "maelstrom"];
 const TOOLS_PAGE: &str = "internals/commands.md";
+
+/// A flag that means the same in this many commands is explained only once.
+const SHARED_FROM: usize = 3;
+
+/// An argument as it is typed, and its meaning.
+type Row = [String; 2];
 
 #[test]
 fn commands_are_current() {
@@ -39,15 +45,22 @@ fn commands_are_current() {
     page.push(table(["Purpose", "Commands"], index));
     page.push(notes(&root));
 
-    page.push("## Connection\n\nEvery command that uses an agent has these flags.".into());
-    page.push(flags(find("status").get_arguments().filter(|arg| is_connection(arg))));
+    let shared = shared_flags(&root);
+    let connection = CONNECTION.2.iter().map(|flag| code(&format!("--{flag}")));
+    page.push(format!(
+        "## Shared flags\n\nEvery command that uses an agent takes {}. Each command names its other shared flags.",
+        connection.collect::<Vec<_>>().join(", ")
+    ));
+    page.push(table(["Flag", "Meaning"], shared.iter().cloned()));
 
     for (title, names) in groups() {
         let for_users = names.iter().filter(|name| !TOOLS.contains(name));
         page.push(format!("## {title}"));
-        page.extend(for_users.flat_map(|name| section(find(name))));
+        page.extend(for_users.flat_map(|name| section(find(name), &shared)));
     }
-    check("commands.md", "Commands", page);
+
+    page.extend(settings());
+    check("commands.md", "Commands and settings", page);
 }
 
 #[test]
@@ -56,12 +69,11 @@ fn tools_are_current() {
 
     let mut page = vec!["[Commands](../commands.md) has those for users.".into()];
     page.push("## Simulate, trace and measure".into());
-    page.extend(TOOLS.iter().flat_map(|name| section(root.find_subcommand(name).unwrap())));
+    page.extend(TOOLS.iter().flat_map(|name| section(root.find_subcommand(name).unwrap(), &[])));
     check(TOOLS_PAGE, "Commands for developers", page);
 }
 
-#[test]
-fn settings_are_current() {
+fn settings() -> [String; 3] {
     let root = help::documented();
     let show = root.find_subcommand("config").unwrap().find_subcommand("show").unwrap();
 
@@ -73,7 +85,24 @@ fn settings_are_current() {
     });
 
     let all = table(["Setting", "Variable", "Value", "Meaning"], rows);
-    check("settings.md", "Settings", vec![notes(show), "## All settings".into(), all]);
+    ["## Settings".into(), notes(show), all]
+}
+
+/// The flags that many commands for users have in common, in alphabetical order.
+fn shared_flags(root: &Command) -> Vec<Row> {
+    let for_users = root.get_subcommands().filter(|command| !TOOLS.contains(&command.get_name()));
+    let flags = for_users.flat_map(shown_arguments).filter(|arg| !arg.is_positional());
+
+    let mut counts = BTreeMap::<Row, usize>::new();
+    for flag in flags {
+        *counts.entry(row(flag)).or_default() += 1;
+    }
+    counts.retain(|_, count| *count >= SHARED_FROM);
+
+    let shared: Vec<Row> = counts.into_keys().collect();
+    let ambiguous = shared.windows(2).find(|pair| pair[0][0] == pair[1][0]);
+    assert_eq!(ambiguous, None, "a shared flag needs one meaning");
+    shared
 }
 
 fn built_root() -> Command {
@@ -99,7 +128,7 @@ fn check(file: &str, title: &str, mut paragraphs: Vec<String>) {
 }
 
 /// The paragraphs about a command and its subcommands.
-fn section(command: &Command) -> Vec<String> {
+fn section(command: &Command, shared: &[Row]) -> Vec<String> {
     let name = command.get_bin_name().unwrap();
     let usage = command.clone().render_usage().to_string().replace("Usage:", "");
     let usage: Vec<String> = usage.lines().map(|line| code(line.trim())).collect();
@@ -112,32 +141,65 @@ fn section(command: &Command) -> Vec<String> {
         format!("Usage: {}", usage.join(" or ")),
     ];
 
-    let own = command.get_arguments().filter(|arg| !is_connection(arg));
-    paragraphs.extend(match name {
-        "roundelay agent" => ["[Settings](settings.md) lists its flags.".into(), notes(command)],
-        "roundelay config show" => [flags(own), "See [Settings](settings.md).".into()],
-        _ => [flags(own), notes(command)],
-    });
-    paragraphs.extend(command.get_subcommands().flat_map(section));
+    if name != "roundelay agent" {
+        paragraphs.push(arguments(command, shared));
+    }
+    paragraphs.push(pages(name).map_or_else(|| notes(command), |links| format!("See {links}.")));
+    paragraphs.extend(command.get_subcommands().flat_map(|inner| section(inner, shared)));
     paragraphs
+}
+
+/// Links to the pages that explain a command. They replace the notes of its help, so that each rule stands once.
+fn pages(name: &str) -> Option<&'static str> {
+    Some(match name.strip_prefix("roundelay ")? {
+        "lock" => "[Locks](locks.md), [their rules](lock-rules.md) and [Jobs](jobs.md)",
+        "unlock" => "[Locks](locks.md#detached-locks) and [their rules](lock-rules.md#exit-codes)",
+        "publish" | "subscribe" | "send" | "deliveries" => {
+            "[Messages](messages.md) and [their rules](message-rules.md)"
+        }
+        "set" | "get" => "[Values](values.md)",
+        "agent" => "[Settings](#settings) for its flags, and [Run a group](group.md)",
+        "config show" => "[Settings](#settings)",
+        "members" | "leave" | "resize" | "forget" => "[Run a group](group.md#more-machines)",
+        "doctor" => "[Monitoring](monitoring.md#check-the-group)",
+        "join" => "[An agent in the wrong group](troubleshooting.md#an-agent-in-the-wrong-group)",
+        "force" => "[Lost majority](troubleshooting.md#lost-majority) before you use it",
+        "holds" => "[Old versions](old-versions.md#turn-holds-off)",
+        _ => return None,
+    })
 }
 
 fn is_connection(arg: &Arg) -> bool {
     arg.get_help_heading() == Some(CONNECTION.0)
 }
 
-fn flags<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
-    let shown = args
-        .filter(|arg| !arg.is_hide_set() && !matches!(arg.get_long(), Some("help" | "version")));
-    let rows = shown.map(|arg| {
-        let typed = match arg.get_long() {
-            Some(flag) if arg.get_action().takes_values() => format!("--{flag} {}", value(arg)),
-            Some(flag) => format!("--{flag}"),
-            None => value(arg),
-        };
-        [code(&typed), meaning(arg)]
-    });
-    table(["Argument", "Meaning"], rows)
+fn shown_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+    let is_built_in = |arg: &Arg| matches!(arg.get_long(), Some("help" | "version"));
+    command.get_arguments().filter(move |arg| !arg.is_hide_set() && !is_built_in(arg))
+}
+
+/// A table of the command's own arguments, and a line that names the shared ones.
+fn arguments(command: &Command, shared: &[Row]) -> String {
+    let shown = shown_arguments(command).filter(|arg| !is_connection(arg));
+    let (common, own): (Vec<&Arg>, Vec<&Arg>) = shown.partition(|arg| shared.contains(&row(arg)));
+
+    let own = table(["Argument", "Meaning"], own.into_iter().map(row));
+    if common.is_empty() {
+        return own;
+    }
+
+    let names: Vec<String> =
+        common.iter().map(|arg| code(&format!("--{}", arg.get_long().unwrap()))).collect();
+    format!("{own}\n\n[Shared flags](#shared-flags): {}", names.join(", ")).trim_start().into()
+}
+
+fn row(arg: &Arg) -> Row {
+    let typed = match arg.get_long() {
+        Some(flag) if arg.get_action().takes_values() => format!("--{flag} {}", value(arg)),
+        Some(flag) => format!("--{flag}"),
+        None => value(arg),
+    };
+    [code(&typed), meaning(arg)]
 }
 
 /// The possible values of a flag, or else the name of its value.
@@ -189,15 +251,13 @@ fn markdown(text: &str) -> String {
     blocks.collect::<Vec<_>>().join("\n\n")
 }
 
-/// Marks flags and variables as code, links pages of the manual, and escapes other markup.
+/// Marks flags and variables as code, and escapes other markup.
 fn inline(text: &str) -> String {
-    static MARKUP: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"`[^`]*`|--[a-z][a-z-]*|\$?[A-Z]+_[A-Z_]+|docs/[a-z-]+\.md|[*<>]").unwrap()
-    });
+    static MARKUP: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"`[^`]*`|--[a-z][a-z-]*|\$?[A-Z]+_[A-Z_]+|[*<>]").unwrap());
 
     let convert = |found: &Captures<'_>| match &found[0] {
         quoted if quoted.starts_with('`') => quoted.to_owned(),
-        path if let Some(page) = path.strip_prefix("docs/") => format!("[{page}]({page})"),
         sign @ ("*" | "<" | ">") => format!("\\{sign}"),
         name => code(name),
     };

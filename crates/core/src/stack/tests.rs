@@ -474,7 +474,7 @@ fn beat_lets_active_member_begin_view_1() {
 }
 
 /// No member has begun view 1 when the second of two loses its disk. The first one continues only
-/// after a restart, as `docs/guarantees.md` advises.
+/// after a restart, as `docs/group-rules.md` advises.
 #[test]
 fn restart_ends_wait_for_active_majority() {
     let mut group = starting(2, 1, |i| config(i, 2, i as u128, false));

@@ -1,4 +1,4 @@
-//! Explains why a group does not continue, with the cases that `docs/guarantees.md` names.
+//! Explains why a group does not continue, with the cases that `docs/group-rules.md` names.
 //!
 //! Each case needs a member that is absent with its data. The simulator knows which disks it has taken away.
 

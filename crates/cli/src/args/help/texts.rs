@@ -23,7 +23,7 @@ running receive SIGTERM. Send the signal again after a second to kill them. Ctrl
 second or dies of it, because other programs handle it themselves.
 
 Lost lock: COMMAND and all processes that it started receive SIGTERM, and SIGKILL before anybody else can acquire the lock. \
---grace sets the time between the two. The manual lists its defaults and limits in docs/limits.md.
+--grace sets the time between the two. The manual lists its defaults and limits in docs/lock-rules.md.
 
 If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if `roundelay lock` got SIGTERM \
 before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended.
@@ -43,7 +43,7 @@ If it fails, the next one runs it. Put > and && inside sh -c '…', or they also
 crontab, use --timeout 24h instead of --repeat, and the full path of roundelay.
 
 With --schedule, a run counts for the latest scheduled time, and a machine waits for the lock until the next one. With \
---every, the job is due a little before the period has passed; see docs/limits.md. Exit code 0 means that all members have \
+--every, the job is due a little before the period has passed; see docs/jobs.md. Exit code 0 means that all members have \
 recorded the success, or that the job was not due or is paused. $ROUNDELAY_SCHEDULED is the scheduled time, such as \
 2027-01-04T02:00:00+01:00, and $ROUNDELAY_ATTEMPT counts its runs from 1.
 
@@ -54,7 +54,7 @@ Detached locks: --detach prints only the id on stdout. With --output json, it an
   {\"event\":\"detached\",\"lock\":\"deploy\",\"hold\":\"…\",\"fence\":4,\"slot\":null,…}
 Nothing stops your work when such a lock expires, so renew it in time, and stop if --renew exits with 76.
 
-Restarts: a waiting command survives a restart of its agent; see docs/outages.md. When the members of the group have just \
+Restarts: a waiting command survives a restart of its agent; see docs/scripts.md. When the members of the group have just \
 changed, --try can take several seconds to answer. --timeout 0 waits at most three, and then exits with 3.
 
 Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr also has these events, one per line:

@@ -158,7 +158,7 @@ fn calls_end_after_remote_power_loss() {
 
     machines.set_link(1, "down");
     for mut reader in readers {
-        // A ping is sent after 10 s and must be answered within 10 s, as docs/outages.md says.
+        // A ping is sent after 10 s and must be answered within 10 s, as docs/scripts.md says.
         reader.expect_exit_within(3, secs(20) + SOON);
         reader.finish().reports(3, "lost the connection to the agent at 10.0.0.4");
     }
