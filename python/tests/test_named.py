@@ -189,6 +189,18 @@ def test_misuse_of_a_name_is_explained(subscribe: Subscribe, topic: str, state_d
             subscribe()
 
 
+def test_unexpanded_tilde_is_refused_unless_it_exists(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(roundelay.Refused, match="write the full path"):
+        roundelay.deliveries(name="app", state_dir="~/state")
+
+    (tmp_path / "~").mkdir()
+    with roundelay.deliveries(name="app", state_dir="~/state"):
+        assert (tmp_path / "~/state/subscriptions").is_dir()
+
+
 def test_place_is_private_and_its_loss_ends_the_stream(subscribe: Subscribe, state_dir: Path) -> None:
     assert (state_dir / "subscriptions/web1/app.json").stat().st_mode & 0o777 == 0o600
 

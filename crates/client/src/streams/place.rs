@@ -71,6 +71,8 @@ impl Place {
                 "a named stream needs a directory, and this user has no home; set `state_dir`",
             ))
         })?;
+        check_expanded(&dir)?;
+
         let dir = dir.join("subscriptions").join(file_name(agent));
         // Several users may share the directory, so only the files are private.
         fs::create_dir_all(&dir).and_then(|()| file::sync_name(&dir)).map_err(|error| {
@@ -258,6 +260,16 @@ fn parse(content: &[u8], journal: &Journal) -> anyhow::Result<Record> {
         *cursor = journal.replay(content, cursor)?;
     }
     Ok(record)
+}
+
+/// Refuses a `~` that no shell has expanded, unless an earlier version has created that directory.
+fn check_expanded(dir: &Path) -> Result<(), Misconfigured> {
+    let first = Path::new(dir.iter().next().unwrap_or_default());
+    if first.to_string_lossy().starts_with('~') && !first.exists() {
+        let reason = "begins with a ~ that no shell has expanded; write the full path";
+        return Err(Misconfigured::new(format!("{} {reason}", dir.display())));
+    }
+    Ok(())
 }
 
 /// The state directory of a systemd service, or that of the user.

@@ -44,7 +44,12 @@ def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming
     has_controls = any(letter < " " or "\x7f" <= letter <= "\x9f" for letter in name)
     if has_controls or not 1 <= len(name.encode()) <= NAME_BYTES_MAX:
         raise ValueError(f"a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters")
-    return Naming(name, Path(state_dir or _default_dir()).absolute())
+
+    directory = Path(state_dir or _default_dir())
+    # An earlier version may have created a directory of that name.
+    if str(directory).startswith("~") and not Path(directory.parts[0]).exists():
+        raise Refused(f"{directory} begins with a ~ that no shell has expanded; write the full path")
+    return Naming(name, directory.absolute())
 
 
 class Place:

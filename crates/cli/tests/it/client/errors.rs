@@ -30,6 +30,9 @@ async fn wrong_arguments_are_invalid() {
 
     let file = group.dir.join("file");
     std::fs::write(&file, "").unwrap();
+    let tilde = fails(client.deliveries().name("a").state_dir("~/a"), ErrorKind::Invalid).await;
+    assert!(tilde.to_string().contains("write the full path"), "{tilde}");
+
     let unusable = fails(client.deliveries().name("a").state_dir(file), ErrorKind::Invalid).await;
     assert_eq!(system_error(&unusable), Some(io::ErrorKind::NotADirectory));
 }
