@@ -169,7 +169,7 @@ fn invalid_flags_are_refused() {
     refused("lock --relock --clients 2", "--clients");
     refused("lock --hold 31s", "10 s or less");
     refused("gossip --degree 3", "even number");
-    refused("gossip --graph tree --nodes 1", "from 2 to");
+    refused("gossip --graph tree --nodes 1", "2..");
 }
 
 #[test]

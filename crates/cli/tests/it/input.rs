@@ -161,7 +161,7 @@ fn invalid_flags_are_refused() {
         ("multicast --generate 1 --no-generate", "cannot be used with"),
         ("multicast --output xml", "invalid value 'xml'"),
         ("multicast --listen 127.0.0.1:x p1 --no-generate", "--listen: "),
-        ("demo --nodes 1", "from 2 to 33"),
+        ("demo --nodes 1", "1 is not in 2..=33"),
         ("tokenring --group-key a --insecure", "cannot be used with"),
         ("tokenring --ca a --cert b", "--cert-key"),
         ("dance", "unrecognized subcommand"),

@@ -8,9 +8,12 @@ where
     T: FromStr + PartialOrd + Display + Clone,
 {
     move |text| {
-        let number = whole(text).filter(|number| range.contains(number));
-        number
-            .ok_or_else(|| format!("use a whole number from {} to {}", range.start(), range.end()))
+        let (first, last) = (range.start(), range.end());
+        match whole(text) {
+            Some(number) if range.contains(&number) => Ok(number),
+            Some(number) => Err(format!("{number} is not in {first}..={last}")),
+            None => Err(format!("use a whole number from {first} to {last}")),
+        }
     }
 }
 
@@ -48,10 +51,10 @@ mod tests {
         for text in ["1000", "+1000", "01000", "1_000", "1,000", " 1000\r\n"] {
             assert_eq!(parse(text), Ok(1000), "{text:?}");
         }
-        for text in [
-            "", "_", "0", "-1", "2001", "99999", "1,5", "0,500", ",500", "1,2,3", "1.000", "1 000",
-            "1e3", "1k",
-        ] {
+        assert_eq!(parse("2,001").unwrap_err(), "2001 is not in 1..=2000");
+        for text in
+            ["", "_", "-1", "99999", "1,5", "0,500", ",500", "1,2,3", "1.000", "1 000", "1e3", "1k"]
+        {
             assert_eq!(parse(text).unwrap_err(), "use a whole number from 1 to 2000", "{text:?}");
         }
     }

@@ -136,7 +136,7 @@ fn experiments_refuse_mistakes_before_they_run() {
     for (line, reason) in [
         ("sim story lost-holder --html missing/a.html", "there is no directory missing"),
         ("bench lock --html .", "add a file name"),
-        ("bench multicast --count 18446744073709551615", "use a whole number from 1 to"),
+        ("bench multicast --count 18446744073709551615", "is not in 1..="),
     ] {
         dir.run(line).is_refused(reason);
     }

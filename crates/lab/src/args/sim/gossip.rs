@@ -2,7 +2,7 @@
 
 use crate::args::page_file;
 use clap::{Args, Parser};
-use roundelay_program::args::{OutputArgs, decimal, duration, item, lenient, number, path};
+use roundelay_program::args::{OutputArgs, decimal, duration, item, lenient, number, path, whole};
 use roundelay_sim::gossip::{Links, NODES_MAX, Options, Strategy};
 use std::{ffi::OsString, ops::RangeInclusive, path::PathBuf, str::FromStr, time::Duration};
 
@@ -44,7 +44,7 @@ Exit codes: 0 success; 1 with strategy tree or rumor, a node missed a rumor or n
 members; 2 invalid usage; 130 interrupted.")]
 pub struct Gossip {
     /// Number of nodes
-    #[arg(long, value_name = "N", default_value = "1000", value_parser = number(2..=NODES_MAX))]
+    #[arg(long, value_name = "N", default_value = "1000", value_parser = nodes)]
     pub nodes: u32,
 
     /// How rumors spread: one or more names, separated by commas, or all
@@ -221,6 +221,11 @@ impl FromStr for Strategies {
             None => Ok(Self(names)),
         }
     }
+}
+
+fn nodes(text: &str) -> Result<u32, String> {
+    let nodes = whole(text).filter(|nodes| (2..=NODES_MAX).contains(nodes));
+    nodes.ok_or_else(|| format!("{text:?} is not a number of nodes from 2 to {NODES_MAX}"))
 }
 
 /// Parses a fraction like `5%` or `0.05`, in millionths.
