@@ -128,7 +128,7 @@ COMPARISON = {
         "failover with the shortest settings",
         FastRoundelay,
         {"etcd": FastEtcd},
-        "With `--lease 1s` for Roundelay, and `--ttl 2` for etcd. Both locks live for 2 s.",
+        "With `--lease 1s` for Roundelay. etcd has `--ttl 1`, and an election timeout of 0.5 s.",
     ),
     "send": _pipe(
         "`send`",

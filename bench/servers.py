@@ -65,6 +65,7 @@ class FastRoundelay(Roundelay):
 class Etcd(Service):
     #: The client renews at its first tick of 0.5 s after a third of the time to live.
     CYCLE = 3.5
+    SERVER_FLAGS: tuple[str, ...] = ()
     LOCK_FLAGS: tuple[str, ...] = ()
 
     def __init__(self, trial: Trial) -> None:
@@ -96,15 +97,17 @@ class Etcd(Service):
             f"--listen-peer-urls={urls[host]}",
             f"--initial-advertise-peer-urls={urls[host]}",
             "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in urls.items()),
+            *self.SERVER_FLAGS,
         ]
         return Server(address, self._trial.start(self._program, *flags))
 
 
 class FastEtcd(Etcd):
-    """Has the shortest time to live that etcd grants at its default election timeout."""
+    """Has the shortest time to live, which etcd grants only with a shorter election timeout."""
 
-    CYCLE = 1
-    LOCK_FLAGS = ("--ttl", "2")
+    CYCLE = 0.5
+    SERVER_FLAGS = ("--heartbeat-interval=50", "--election-timeout=500")
+    LOCK_FLAGS = ("--ttl", "1")
 
 
 class Consul(Service):
