@@ -27,6 +27,8 @@ pub struct Link {
     pub agent: Agent,
     /// Whether the next error ends the work, because repeating it would be wrong.
     pub is_final: bool,
+    /// When the work has become useless, so that no outage is waited out beyond it.
+    pub(crate) expires_at: Option<Instant>,
     /// Set if the caller holds a lock, which then carries the values that it reads and changes.
     pub(crate) under_lock: Option<UnderLock>,
     connector: Connector,
@@ -102,6 +104,7 @@ impl Link {
         Self {
             agent,
             is_final: false,
+            expires_at: None,
             under_lock: UnderLock::inherited(),
             connector: connector.into(),
             patience,
@@ -183,7 +186,14 @@ impl Link {
 
         self.is_final |= answer.is_err() && self.patience == Patience::Brief && !self.has_answered;
         self.has_answered |= answer.is_ok();
-        Ok(self.check(answer?)?.into_inner())
+        let answer = answer?;
+
+        // Nothing was requested yet, so no outcome is unknown. If the agent is gone, a new connection says why.
+        if answer.as_ref().is_err_and(is_closed) {
+            self.connector.retire(&self.agent);
+            Box::pin(self.connector.reach(self.patience)).await?;
+        }
+        Ok(self.check(answer)?.into_inner())
     }
 
     /// Converts the error of a call that is safe to repeat, and decides whether that makes sense.
@@ -244,7 +254,7 @@ impl Link {
             return Err(cause);
         }
         let lost_at = self.lost_at.unwrap_or_else(Instant::now);
-        let deadline = self.patience.after_loss(lost_at);
+        let deadline = self.patience.after_loss(lost_at).into_iter().chain(self.expires_at).min();
 
         if self.lost_at.replace(lost_at).is_none() {
             let text = if cause.is::<Postponed>() {
@@ -268,6 +278,11 @@ impl fmt::Debug for Link {
 /// Whether the agent is away or not ready, so that a later attempt may succeed.
 pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
     error.is::<NoAgent>() || error.is::<Postponed>()
+}
+
+/// Whether the agent's side has closed the connection.
+fn is_closed(status: &Status) -> bool {
+    Failure::of(status) == Failure::Disconnected && !is_unreachable(status)
 }
 
 /// Tries to connect until the deadline, and then fails with `cause`. If the agent has postponed a call and is gone

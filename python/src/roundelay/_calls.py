@@ -94,7 +94,7 @@ def write(
 def repeat(attempt: Callable[[], Steps[T]], deadline: Deadline, restart: Deadline | None = None) -> Steps[T]:
     """Repeats an attempt for as long as it certainly has no effect.
 
-    `restart` replaces the deadline once the agent is absent, because it then has to start and to find its group.
+    `restart` replaces the deadline once the agent is absent, because it has to start and find its group.
     """
     while True:
         try:

@@ -162,6 +162,8 @@ impl<W: Waiter> Request<W> {
         F: Future<Output = anyhow::Result<T>>,
     {
         let mut link = self.open().await?;
+        let left = self.limit.map(|limit| limit.saturating_sub(self.waited()));
+        link.expires_at = Patience::within(left).deadline();
 
         let ended = link.repeat(async |link| {
             let status = self.check_agent(link).await?;

@@ -83,15 +83,16 @@ fn request_waits_across_a_restart() {
 }
 
 #[test]
-fn timeouts_blame_the_machine_that_is_frozen() {
-    let group = Group::joined(2, "");
+fn timeouts_blame_no_healthy_agent() {
+    let group = Group::joined(3, "");
     let id = group.ok(0, "lock deploy --ttl 1h --detach").trim().to_owned();
 
     // The agent still has its majority when the call arrives, and so accepts it.
     group[1].signal("STOP");
+    group[2].signal("STOP");
     let renewal = group.run(0, &format!("lock deploy --renew {id} --timeout 1s"));
     let errors = renewal.reports(3, "cannot renew the lock deploy").stderr;
-    assert!(!errors.contains("does not respond in time"), "{errors}");
+    assert!(!errors.contains("does not respond"), "{errors}");
 
     group[0].signal("STOP");
     group.run(0, &format!("unlock deploy {id} --timeout 1s")).reports(4, "no answer within 1s");

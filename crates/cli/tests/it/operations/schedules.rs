@@ -4,7 +4,7 @@ use super::{UNTIL_GO, runs, start_command, trio};
 use crate::harness::{
     Group, Process, assert_contains,
     calls::{connect, v1},
-    is_alive, signal, wait_until,
+    is_alive, secs, signal, wait_until,
 };
 use std::{collections::BTreeSet, time::UNIX_EPOCH};
 use v1::lock_event::Kind;
@@ -363,4 +363,14 @@ fn bad_flags_are_explained() {
     for (flags, words) in cases {
         Group::new(1).run(0, &format!("lock x {flags} -- true")).reports(2, words);
     }
+}
+
+#[test]
+fn job_waits_for_a_lost_agent_only_while_it_could_run() {
+    let mut group = Group::joined(1, "");
+    let _holder = group.hold(0, "tick");
+    let mut job = group.enqueue(0, 1, "tick --every 10s -- true");
+
+    group.kill(&[0]);
+    job.expect_exit_within(3, secs(20));
 }
