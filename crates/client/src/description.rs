@@ -24,6 +24,11 @@ pub fn observed_at(address: &str, sentence: impl Fn(&str) -> String) -> Descript
     observed(sentence(address)).with_headline(sentence("its address"))
 }
 
+/// Describes the obstacle of a lock. The agent sends that as one text, which may contain a remedy, so it has no parts.
+pub fn obstacle(text: impl Into<String>) -> Description {
+    Description { text: text.into(), ..<_>::default() }
+}
+
 impl Description {
     #[must_use]
     pub fn with_headline(self, headline: String) -> Self {

@@ -13,7 +13,7 @@ use super::{
 use roundelay::host::clock::wall_time;
 use roundelay_client::{
     api::v1::{self, Finding, Severity},
-    description::observed,
+    description::{observed, obstacle},
 };
 use roundelay_program::output::holds_problem;
 use std::time::Duration;
@@ -66,7 +66,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     if status.quorum {
         findings.extend(jobs::check(jobs, lines_max));
 
-        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), observed(why))).collect();
+        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), obstacle(why))).collect();
         findings.extend(Check::Lock.warns(&stuck, lines_max));
     }
     findings.extend(Check::Subscriber.warns(subscribers, lines_max));

@@ -10,7 +10,7 @@ use ratatui::{
 use roundelay_agent::{FindingLine, Labels, health::sort_by_urgency};
 use roundelay_client::{
     api::v1::{Finding, Severity},
-    description::observed,
+    description::obstacle,
 };
 use roundelay_program::output::lasting;
 use textwrap::{Options, WordSeparator, WordSplitter};
@@ -150,7 +150,7 @@ fn collect(snapshot: &Snapshot) -> Vec<Finding> {
 
     let severity = Severity::Warning.into();
     let warning = |subject, text: String| {
-        observed(text).applied_to(Finding { subject, severity, ..<_>::default() })
+        obstacle(text).applied_to(Finding { subject, severity, ..<_>::default() })
     };
     // Without a majority, all locks are blocked for the reason that the summary gives.
     let locks = if snapshot.status.quorum { snapshot.locks() } else { &[] };

@@ -1074,8 +1074,8 @@ pub struct Finding {
     /// The subject of an earlier finding that explains this one, and has the remedy. Otherwise empty.
     #[prost(string, tag = "6")]
     pub cause: ::prost::alloc::string::String,
-    /// The part of `text` that says what the check has found. This and the next two fields are empty if `text` quotes
-    /// another message, such as the error of a link, and in the answers of agents up to version 0.1.4.
+    /// The part of `text` that says what the check has found. It may quote another message, such as the error of a link.
+    /// This field and the next two are empty for the obstacle of a lock, and in the answers of agents up to version 0.1.4.
     #[prost(string, tag = "7")]
     pub observation: ::prost::alloc::string::String,
     /// The part of `text` that says what to do, if there is one.
