@@ -341,7 +341,8 @@ fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<Entry<'a>>, Usage
         let place = format!("{value_at}: {key}");
         let mut entry = Entry::new(arg, values, file.dir(), key_at, &place)?;
 
-        if *is_boolean && !is_switch(arg) {
+        // As in `check_path`, a path that exists may hold data.
+        if *is_boolean && is_path(arg) && !file.dir().join(&values[0]).exists() {
             let remedy = "write its value in quotes, or remove the line";
             entry.flaw = Some(format!("{place}: this setting is not a switch; {remedy}"));
         }
@@ -429,8 +430,8 @@ impl<'a> Entry<'a> {
 /// Parses the value of a switch.
 fn switch(value: &str) -> Result<bool, String> {
     match value.to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Ok(true),
-        "false" | "no" | "off" | "0" => Ok(false),
+        "true" | "1" => Ok(true),
+        "false" | "0" => Ok(false),
         _ => Err(format!("{value:?} is invalid; use true or false")),
     }
 }
@@ -510,7 +511,7 @@ mod tests {
 
         assert!(entry("lease", &["soon"]).unwrap_err().contains("is not a time"));
         assert!(entry("name", &["a", "b"]).unwrap_err().contains("one value"));
-        assert!(entry("insecure", &["maybe"]).unwrap_err().contains("true or false"));
+        assert!(entry("insecure", &["yes"]).unwrap_err().contains("true or false"));
         let format = entry("output", &["xml"]).unwrap_err();
         assert!(format.contains("human") && format.contains("json"), "{format}");
     }

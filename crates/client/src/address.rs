@@ -43,8 +43,8 @@ impl Address {
                 "{text:?} needs a port, because a scheme is not a port; write {host}:{default_port}"
             ));
         }
-        if let Ok(port) = parse_port(text.strip_prefix(':').unwrap_or(text)) {
-            return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{port}"));
+        if port.is_none() && parse_port(host).is_ok() {
+            return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{text}"));
         }
 
         let port = port.map_or(Ok(default_port), parse_port)?;
@@ -227,7 +227,7 @@ mod tests {
     fn invalid_addresses_are_explained() {
         for (text, reason) in [
             ("", "the host is missing"),
-            (":7001", "write 127.0.0.1:7001"),
+            (":7001", "the host is missing"),
             ("7001", "write 127.0.0.1:7001"),
             ("h:", "\"\" is not a port"),
             ("h:0", "\"0\" is not a port"),

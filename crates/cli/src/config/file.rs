@@ -98,7 +98,7 @@ fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
         let value_at = value.span().start;
         let key = key.get_ref().to_string();
         let Some(values) = values(value.get_ref()) else {
-            let kinds = "a string, a number, true, false, or a list of strings";
+            let kinds = "a string, a whole number, true, false, or a list of strings";
             let reason = format!("the value of {key} must be {kinds}");
             return Err(ParseError::at(text, value_at, reason));
         };
@@ -122,7 +122,6 @@ fn single(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
         DeValue::Integer(number) => Some(number.to_string()),
-        DeValue::Float(number) => Some(number.to_string()),
         DeValue::Boolean(is_on) => Some(is_on.to_string()),
         _ => None,
     }
@@ -152,7 +151,7 @@ mod tests {
         for (text, line, column, reason) in [
             ("name = ", 1, 8, ""),
             ("a = 1\na = 2\n", 2, 1, "duplicate"),
-            ("name = \"a\"\nlease = 00:00:05\n", 2, 9, "the value of lease must be"),
+            ("name = \"a\"\nlease = 1.5\n", 2, 9, "the value of lease must be"),
             ("\n[agent]\nname = \"a\"\n", 2, 1, "the value of agent must be"),
             ("join = [[]]", 1, 8, "the value of join"),
         ] {

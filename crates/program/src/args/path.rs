@@ -20,13 +20,13 @@ pub fn path() -> impl TypedValueParser<Value = PathBuf> {
 /// For the same reason, a path is never corrected.
 pub fn check_path(path: &Path, dir: &Path) -> Result<(), String> {
     let text = path.to_string_lossy();
-    let Some(first) = path.iter().next().map(Path::new) else {
-        return Err("the path is empty; name one, or leave it out".into());
-    };
+    let first = path.iter().next().map_or(path, Path::new);
     let is_variable =
         |part: &&Path| part.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"$"));
 
-    let (doubtful, reason) = if text.starts_with('~') {
+    let (doubtful, reason) = if text.is_empty() {
+        (path, "is empty; name a path".into())
+    } else if text.starts_with('~') {
         (first, format!("begins with a ~ that no shell has expanded; write {}", full_path(path)))
     } else if text.starts_with(['"', '\'']) {
         (first, format!("begins with a quote; {QUOTED}"))
@@ -68,6 +68,7 @@ mod tests {
         let check = |text| check_path(Path::new(text), &dir);
 
         for (text, doubtful, reason) in [
+            ("", "", "is empty"),
             ("~/data", "~", "begins with a ~"),
             ("~ana/data", "~ana", "begins with a ~"),
             ("\"/var/data\"", "\"", "remove the quotes"),
@@ -86,6 +87,5 @@ mod tests {
         for text in [".", "/", "a/", "./~", "a~", "a/~b", "a b", "it's", "5$", "./-", "-a"] {
             assert_eq!(check(text), Ok(()));
         }
-        assert!(check("").is_err());
     }
 }

@@ -86,18 +86,20 @@ fn variables_may_come_from_a_file() {
 }
 
 #[test]
-fn setting_of_another_type_is_converted_or_refused() {
+fn setting_of_another_type_is_refused() {
     let dir = Dir::new();
-    dir.write("roundelay.toml", "lease = 1.5");
-    assert_eq!(shown(&dir, &[], "lease"), "1.5");
-
     for (text, reason) in [
         ("data-dir = false", "data-dir: this setting is not a switch"),
-        ("data-dir = \"\"", "data-dir: the path is empty"),
         ("lease = 5s", "like lease = \"5s\""),
     ] {
         dir.write("f.toml", text);
         dir.run("agent --config ./f.toml").is_refused(reason);
+    }
+
+    fs::create_dir(dir.path().join("false")).unwrap();
+    for text in ["data-dir = false", "data-dir = \"\""] {
+        dir.write("f.toml", text);
+        assert_eq!(dir.run("config show --config ./f.toml").stderr, "", "{text}");
     }
 }
 
