@@ -11,6 +11,7 @@ use roundelay_program::{
     args::Format,
     output::{Output, Printer},
 };
+use rustix::termios::{LocalModes, Termios, tcgetattr};
 use rustyline::{DefaultEditor, error::ReadlineError};
 use std::{
     collections::VecDeque,
@@ -270,8 +271,10 @@ fn spawn<T: Send + 'static>(
 }
 
 fn read_lines(read: &mpsc::Sender<Received>) {
-    let is_terminal = io::stdin().is_terminal();
-    let is_cut = |text: &String| is_terminal && text.len() >= TERMINAL_LINE_BYTES;
+    let edits_lines = |mode: Termios| mode.local_modes.contains(LocalModes::ICANON);
+    let is_cut = |text: &String| {
+        text.len() >= TERMINAL_LINE_BYTES && tcgetattr(io::stdin()).is_ok_and(edits_lines)
+    };
 
     for_each_line(&mut io::stdin().lock(), |text| {
         let text = if text.as_ref().is_ok_and(is_cut) { Err(InvalidLine::Cut) } else { text };

@@ -2,7 +2,7 @@
 
 pub(crate) mod line;
 
-use crate::terminal::{on_resume, read_single_keys};
+use crate::terminal::{is_in_background, on_resume, read_single_keys};
 use crossterm::{
     cursor::Show,
     event::{self, DisableBracketedPaste, EnableBracketedPaste, Event, KeyCode, KeyModifiers},
@@ -75,6 +75,10 @@ impl Screen {
 
     /// Shows what `render` draws. Only the changes are written.
     pub(crate) fn draw(&mut self, render: impl FnOnce(&mut Frame<'_>)) -> io::Result<()> {
+        if is_in_background() {
+            return Ok(());
+        }
+
         self.terminal.draw(|frame| {
             render(frame);
             if self.is_monochrome {
@@ -119,7 +123,9 @@ impl Screen {
     fn suspend(&mut self) -> io::Result<()> {
         restore();
         kill_current_process_group(Signal::TSTP)?;
-        self.enter()
+
+        // After `bg` or `kill %1`, the terminal still belongs to the shell.
+        if is_in_background() { Ok(()) } else { self.enter() }
     }
 }
 

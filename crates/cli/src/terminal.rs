@@ -3,7 +3,7 @@
 mod resume;
 mod status_line;
 
-pub(crate) use resume::{on_resume, read_single_keys};
+pub(crate) use resume::{is_in_background, on_resume, read_single_keys};
 pub(crate) use status_line::StatusLine;
 
 use roundelay_program::output::Printer;

@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(page.input.value(), "/search needle");
         type_in(&mut page, "\n");
         assert_eq!(page.hint().1, "no earlier message contains needle");
-        type_in(&mut page, "/help\n");
+        type_in(&mut page, "/help\n /search secret\n");
         assert!(sent.try_recv().is_err());
         type_in(&mut page, "/send /etc/hosts\n");
         assert_eq!(sent.try_recv().unwrap(), "/etc/hosts");

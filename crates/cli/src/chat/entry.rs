@@ -16,9 +16,9 @@ impl<'a> Entry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
         match split_command(line.trim()) {
             ("", _) => Self::Blank,
+            _ if !line.starts_with('/') => Self::Text(line),
             ("/send", text) if !text.is_empty() => Self::Text(text.trim_start()),
-            (word, rest) if line.starts_with('/') => Self::Command(word, rest.trim_start()),
-            _ => Self::Text(line),
+            (word, rest) => Self::Command(word, rest.trim_start()),
         }
     }
 }

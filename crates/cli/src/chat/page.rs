@@ -224,7 +224,9 @@ impl Page {
         self.recalled = 0;
         let line = self.input.value().to_owned();
 
-        match Entry::of(&line) {
+        // A stray blank must not send a command to everybody.
+        let typed = Some(line.trim_start()).filter(|it| it.starts_with('/')).unwrap_or(&line);
+        match Entry::of(typed) {
             Entry::Command("/quit", "") => return ControlFlow::Break(()),
             Entry::Command("/help", "") => {
                 HELP.lines().for_each(|line| self.conversation.note(line));
@@ -232,7 +234,7 @@ impl Page {
             }
             Entry::Command("/search", text) => self.search(text),
             Entry::Command(..) => {
-                self.feedback = Some(sanitize(&unknown_command(&line, HELP)));
+                self.feedback = Some(sanitize(&unknown_command(typed, HELP)));
                 return ControlFlow::Continue(());
             }
             Entry::Text(text) if self.submit(&[text.into()]) => {}
@@ -260,7 +262,7 @@ impl Page {
         }
 
         let Ok(permits) = self.texts.try_reserve_many(texts.len()) else {
-            let flood = "not sent: too many lines at once; use `roundelay chat < FILE`";
+            let flood = "not sent: too many lines at once; pipe them into `roundelay send`";
             self.feedback = Some(if texts.len() > 1 { flood } else { QUEUE_FULL }.into());
             return false;
         };

@@ -42,6 +42,6 @@ pub(crate) fn read_single_keys() -> io::Result<bool> {
 }
 
 /// A change of the mode would suspend a program in the background again.
-fn is_in_background() -> bool {
+pub(crate) fn is_in_background() -> bool {
     termios::tcgetpgrp(io::stdin()).is_ok_and(|foreground| foreground != process::getpgrp())
 }

@@ -118,6 +118,14 @@ fn screens_come_back_after_ctrl_z() {
     top.wait_text("press q to exit");
     top.press("q");
     top.wait("the shell", |screen| !screen.alternate_screen());
+
+    chat.press("\u{1a}");
+    chat.answer("Stopped", "");
+    chat.answer(
+        "shell$ ",
+        "id=$(jobs -p); kill %1; while kill -0 $id; do sleep 0.1; done; echo gone$?\r",
+    );
+    chat.wait_text("gone0");
 }
 
 #[test]

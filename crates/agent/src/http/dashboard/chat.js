@@ -185,7 +185,7 @@ function open(root, group, redraw) {
   const unread = h("button", { type: "button", class: "unread", onclick: follow });
   const stall = h("p", { class: "stall", role: "status" });
   const legend = `A message with … waits for its turn. With ✓ it has its position, and with ✓✓ all ${group.facts.member}s that are still in the group have it.`;
-  const form = composer("/api/send", `Message to all ${group.facts.member}s`, "Send", onSend, legend);
+  const form = composer("send", `Message to all ${group.facts.member}s`, "Send", onSend, legend);
   const people = peopleList(group);
   const rule = `Sorted by Lamport time: a message waits until the clock of every ${group.facts.member} has reached its time.`;
   root.append(h("section", { class: "card conversation" },

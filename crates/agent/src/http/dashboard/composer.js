@@ -11,12 +11,13 @@ const HELP = "/send TEXT sends a TEXT that begins with a slash. Pasted lines bec
 /**
  * Says why none of these texts is sent, if that is so.
  * @param {string[]} texts
+ * @param {string} command
  */
-function refusal(texts) {
+function refusal(texts, command) {
   if (texts.some((text) => new TextEncoder().encode(text).length > TEXT_BYTES_MAX)) {
-    return `not sent: a line can have at most ${TEXT_BYTES_MAX >> 10} KiB; roundelay send takes longer ones`;
+    return `not sent: a line can have at most ${TEXT_BYTES_MAX >> 10} KiB; roundelay ${command} takes longer ones`;
   }
-  return texts.length > LINES_MAX ? "not sent: too many lines at once; use roundelay chat < FILE" : "";
+  return texts.length > LINES_MAX ? `not sent: too many lines at once; pipe them into roundelay ${command}` : "";
 }
 
 /** @param {string} word */
@@ -27,32 +28,36 @@ function unknownCommand(word) {
 }
 
 /**
- * @param {string} path
+ * @param {"send" | "publish"} command
  * @param {string} label
  * @param {string} button
  * @param {(text: string) => (position: string | null) => void} [onSend] returns a callback for the result
  * @param {string} [legend] further sentences for /help
  * @returns {HTMLFormElement}
  */
-export function composer(path, label, button, onSend, legend = "") {
+export function composer(command, label, button, onSend, legend = "") {
   const input = h("input", { type: "text", autocomplete: "off", placeholder: label, "aria-label": label, onpaste });
   const help = h("p", { class: "help note", role: "status" });
   const error = h("p", { class: "error text", role: "alert" });
-  /** Texts are sent one at a time to keep their order. */
-  let sending = Promise.resolve();
 
-  /** @param {string} text */
-  function enqueue(text) {
-    const done = onSend?.(text);
+  /**
+   * Sends one text at a time, to keep their order. The browser asks before it closes a page that still has some.
+   * @param {string[]} texts
+   */
+  async function sendInOrder(texts) {
+    const callbacks = texts.map((text) => onSend?.(text));
+    const warn = (/** @type {Event} */ event) => event.preventDefault();
+    if (texts.length > 1) addEventListener("beforeunload", warn);
 
-    sending = sending.then(async () => {
-      const position = await send(path, text).catch((reason) => {
+    for (const [index, text] of texts.entries()) {
+      const position = await send(`/api/${command}`, text).catch((reason) => {
         setText(error, `${error.textContent}\n“${text}” is not confirmed: ${reason.message}`.trimStart());
-        input.value ||= text;
+        input.value ||= text.trimStart().startsWith("/") ? `/send ${text}` : text;
         return null;
       });
-      done?.(position);
-    });
+      callbacks[index]?.(position);
+    }
+    removeEventListener("beforeunload", warn);
   }
 
   /**
@@ -60,9 +65,9 @@ export function composer(path, label, button, onSend, legend = "") {
    * @param {string[]} texts
    */
   function submit(texts) {
-    const reason = refusal(texts);
+    const reason = refusal(texts, command);
     setText(error, reason);
-    if (!reason) texts.forEach(enqueue);
+    if (!reason) sendInOrder(texts);
     return !reason;
   }
 
@@ -76,13 +81,13 @@ export function composer(path, label, button, onSend, legend = "") {
     const rest = line.trim().slice(word.length).trimStart();
     if (!word) return;
 
-    const isHelp = line.trimEnd() === "/help";
+    const isHelp = line.trim() === "/help";
     setText(help, isHelp ? `${HELP} ${legend}` : "");
     setText(error, "");
 
     // A text that is refused stays in the input.
     const isQuoted = word === "/send" && rest !== "";
-    if (line.startsWith("/") && !isQuoted && !isHelp) setText(error, unknownCommand(word));
+    if (word.startsWith("/") && !isQuoted && !isHelp) setText(error, unknownCommand(word));
     else if (isHelp || submit([isQuoted ? rest : line])) input.value = "";
   }
 

@@ -72,7 +72,7 @@ function open(root, group) {
   root.append(
     h("section", { class: "card picture" }, h("div", { class: "head" }, h("h1", {}, "Gossip"), h("span", { class: "note" }, "solid: links of the tree; dotted: links for repair")), h("div", { class: "stack" }, links, sparks, picture), counts, h("p", { class: "note" }, "Share of the members that received the last messages, by number of hops:"), curve),
     h("section", { class: "card narrow" }, h("h2", {}, "Published messages"),
-      composer("/api/publish", "Publish a message", "Publish"), rumors),
+      composer("publish", "Publish a message", "Publish"), rumors),
     trees,
   );
 
