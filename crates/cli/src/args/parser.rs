@@ -43,6 +43,9 @@ const FREQUENT: [(&str, AddFlags); 12] = [
 pub(crate) fn parse_own() -> Result<(Command, Vec<OsString>), Usage> {
     let parser = parser_for(env::args_os().nth(1).as_ref());
     let line = config::command_line(&parser)?;
+    if let Some(warning) = tips::split_time(&parser, &line) {
+        drop(writeln!(io::stderr(), "{warning}"));
+    }
 
     let command = parse_with(parser, &line).unwrap_or_else(|error| print_and_exit(&error));
     Ok((command, line))

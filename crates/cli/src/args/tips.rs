@@ -1,9 +1,11 @@
 //! The remedies for words that the parser takes for something else than the user means.
 
+use crate::config;
 use clap::{
     Command, Error,
     error::{ContextKind, ContextValue, ErrorKind},
 };
+use roundelay_program::args::decimal;
 use std::ffi::OsString;
 
 /// Adds the remedy to an error about a line of the program `root`.
@@ -38,6 +40,33 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
     improved.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     improved.insert(ContextKind::Usage, ContextValue::StyledStr(command.clone().render_usage()));
     improved
+}
+
+/// Warns of `--timeout 2 hours`, which means 2 s and the argument "hours". That is valid, but hardly intended.
+pub(super) fn split_time(root: &Command, line: &[OsString]) -> Option<String> {
+    let command = root.find_subcommand(line.get(1)?)?;
+    let own = line.iter().map_while(|word| word.to_str()).take_while(|word| *word != "--");
+    let words: Vec<&str> = own.collect();
+
+    words.iter().enumerate().find_map(|(at, word)| {
+        let (flag, number, unit) = match (word.split_once('='), &words[at + 1..]) {
+            (Some((flag, number)), &[unit, ..]) => (flag, number, unit),
+            (None, &[number, unit, ..]) => (*word, number, unit),
+            _ => return None,
+        };
+        let name = flag.strip_prefix("--")?;
+        let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name))?;
+
+        // Only a flag for a time takes the unit with the number, but not without it.
+        let time = format!("{number}{unit}");
+        let is_split = decimal(number).is_some()
+            && unit.starts_with(char::is_alphabetic)
+            && config::parse(arg, &time).is_ok()
+            && config::parse(arg, unit).is_err();
+        is_split.then(|| {
+            format!("warning: '{unit}' is an argument of its own; for a time, write {flag} {time}")
+        })
+    })
 }
 
 /// The position of the word that the parser could not place.
