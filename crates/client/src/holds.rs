@@ -6,6 +6,7 @@ use crate::{
     connection::{Agent, Client, Misconfigured},
     explanation::{Explanation, Lost, Postponed},
     link::Link,
+    waits::MAY_TAKE_EFFECT,
 };
 use tonic::{Code, Status};
 
@@ -92,7 +93,13 @@ impl LockChange {
         self.is_uncertain = true;
         let answer = limited_call(&link.agent, call(link.agent.calls.clone())).await?;
         answer.map(tonic::Response::into_inner).map_err(|status| {
-            self.is_uncertain = Failure::of(&status).is_uncertain();
+            let failure = Failure::of(&status);
+            self.is_uncertain = failure.is_uncertain();
+
+            if let Failure::Unknown(_) = failure {
+                let reason = Explanation::from(&status);
+                return Postponed(reason.map(|it| format!("{it}; {MAY_TAKE_EFFECT}"))).into();
+            }
             explain(&link.agent, &status)
         })
     }

@@ -30,7 +30,7 @@ pub const LOCKS: &str = "ROUNDELAY_LOCKS";
 /// A call asks for the cause of its wait this long before its limit, so that the question does not extend the limit.
 const CAUSE_TIME: Duration = Duration::from_millis(500);
 
-const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
+pub(crate) const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
 const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
                      `roundelay doctor` shows which agents are missing";
 const UNCONFIRMED: &str =

@@ -21,6 +21,8 @@ pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority:
         lease_wait(0)
     } else if let Some(names) = machines(lock, is_lost) {
         format!("no answer from {names}, so the lock ends unless it is renewed")
+    } else if !has_majority && lock.holders.iter().any(|holder| holder.unrenewed) {
+        "nobody can renew it until the group has a majority again".into()
     } else if let Some(names) = machines(lock, |holder| holder.unrenewed) {
         format!("nothing on {names} renews the lock, so it is free when it expires")
     } else {
@@ -63,4 +65,18 @@ fn machines(lock: &LockInfo, is_wanted: impl Fn(&LockHolder) -> bool) -> Option<
     let names: BTreeSet<&String> =
         lock.holders.iter().filter(|it| is_wanted(it)).map(|it| &it.member).collect();
     (!names.is_empty()).then(|| first_names(&Vec::from_iter(names)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holder_is_not_blamed_for_a_missing_majority() {
+        let holder = LockHolder { member: "web1".into(), unrenewed: true, ..<_>::default() };
+        let lock = LockInfo { holders: vec![holder], ..<_>::default() };
+
+        assert!(in_group(&lock, &BTreeSet::new(), true).starts_with("nothing on web1 renews"));
+        assert!(in_group(&lock, &BTreeSet::new(), false).contains("majority"));
+    }
 }

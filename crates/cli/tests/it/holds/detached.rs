@@ -97,3 +97,16 @@ fn timeouts_blame_no_healthy_agent() {
     group[0].signal("STOP");
     group.run(0, &format!("unlock deploy {id} --timeout 1s")).reports(4, "no answer within 1s");
 }
+
+#[test]
+fn failed_unlock_says_that_it_may_take_effect() {
+    let group = Group::joined(3, "");
+    let id = group.ok(0, "lock deploy --ttl 1h --detach").trim().to_owned();
+
+    group[1].signal("STOP");
+    group[2].signal("STOP");
+    let errors = group.run(0, &format!("unlock deploy {id}")).reports(3, "cannot release").stderr;
+
+    // On a busy machine, the agent may have noticed the loss first, and refused the call.
+    assert!(errors.contains("may still take effect") || errors.contains("majority"), "{errors}");
+}
