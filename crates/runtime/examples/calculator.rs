@@ -48,7 +48,7 @@ fn calculate(listener: &TcpListener) -> io::Result<()> {
 
         thread::spawn(move || {
             for request in BufReader::new(&stream).lines() {
-                let answer = answer(&request?, &mut largest.lock().unwrap());
+                let answer = answer(&request?, &mut largest.lock().expect("no thread panics"));
                 writeln!(&stream, "{}", answer.as_deref().unwrap_or("write FENCE A SIGN B"))?;
             }
             io::Result::Ok(())
