@@ -189,6 +189,7 @@ def test_misuse_of_a_name_is_explained(subscribe: Subscribe, topic: str, state_d
             subscribe()
 
 
+@pytest.mark.usefixtures("other")
 def test_unexpanded_tilde_is_refused_unless_it_exists(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

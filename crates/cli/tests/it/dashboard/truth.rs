@@ -245,7 +245,7 @@ fn lease_and_lost_majority(page: &mut Page) {
     page.see("locks", "nobody gets it until the group has a majority again");
     page.matches_locks(&group, "other", &[], &["web1"]);
     page.says_once("locks", "out of date");
-    page.browser.wait_text("#health", "web2");
+    page.says_once("locks", "No majority");
     assert_eq!(
         page.browser.run("return document.querySelector('main').innerText.includes('free')"),
         false

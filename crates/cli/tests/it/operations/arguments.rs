@@ -107,9 +107,9 @@ fn setting_of_another_type_is_refused() {
 fn unit_that_has_become_an_argument_gets_a_warning() {
     let group = Group::joined(1, "");
 
-    group.run(0, "send --timeout 2 hours").reports(0, "write --timeout 2hours");
+    group.run(0, "send --timeout 48 hours").reports(0, "write --timeout 48hours");
     group.run(0, "lock a --ttl=2 h -- true").reports(2, "write --ttl 2h");
-    for line in ["send --timeout 20 x", "send --id 2 hours", "lock --permits 2 days -- true"] {
+    for line in ["send --timeout 60 x", "send --id 2 hours", "lock --permits 2 days -- true"] {
         let errors = group.run(0, line).reports(0, "").stderr;
         assert!(!errors.contains("warning"), "{line}: {errors}");
     }

@@ -369,8 +369,8 @@ fn bad_flags_are_explained() {
 fn job_waits_for_a_lost_agent_only_while_it_could_run() {
     let mut group = Group::joined(1, "");
     let _holder = group.hold(0, "tick");
-    let mut job = group.enqueue(0, 1, "tick --every 10s -- true");
+    let mut job = group.enqueue(0, 1, "tick --every 20s -- true");
 
     group.kill(&[0]);
-    job.expect_exit_within(3, secs(20));
+    job.expect_exit_within(3, secs(25));
 }
