@@ -104,7 +104,7 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
     let wait = Wait::new(args.target.to_target(), Awaited::Change);
 
     wait.finish_or_explain(limit, renew(args, id, reporter)).await.map_err(|cause| {
-        let reason = cause.unwrap_or("the agent does not respond in time".into());
+        let reason = cause.unwrap_or("the group has not confirmed it in time".into());
         NoAgent(format!("cannot renew the lock {}: {reason}", args.name).into())
     })?
 }
