@@ -88,7 +88,7 @@ pub fn is_break(lost: &v1::Lost) -> bool {
     lost.broken.unwrap_or_else(|| lost.reason.contains("was broken by "))
 }
 
-/// Returns the headline of a finding. Up to version 0.1.4, it has to be cut from the text.
+/// Returns the headline of a finding. Up to version 0.1.4, and for the obstacle of a lock, it has to be cut from the text.
 pub fn headline(finding: &v1::Finding) -> String {
     if !finding.headline.is_empty() {
         return finding.headline.clone();
