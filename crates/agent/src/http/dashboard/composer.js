@@ -14,10 +14,12 @@ const HELP = "/send TEXT sends a TEXT that begins with a slash. Pasted lines bec
  * @param {string} command
  */
 function refusal(texts, command) {
+  const usage = command === "publish" ? "roundelay publish TOPIC" : "roundelay send";
+
   if (texts.some((text) => new TextEncoder().encode(text).length > TEXT_BYTES_MAX)) {
-    return `not sent: a line can have at most ${TEXT_BYTES_MAX >> 10} KiB; roundelay ${command} takes longer ones`;
+    return `not sent: a line can have at most ${TEXT_BYTES_MAX >> 10} KiB; ${usage} takes longer ones`;
   }
-  return texts.length > LINES_MAX ? `not sent: too many lines at once; pipe them into roundelay ${command}` : "";
+  return texts.length > LINES_MAX ? `not sent: too many lines at once; pipe them into ${usage}` : "";
 }
 
 /** @param {string} word */
@@ -39,25 +41,27 @@ export function composer(command, label, button, onSend, legend = "") {
   const input = h("input", { type: "text", autocomplete: "off", placeholder: label, "aria-label": label, onpaste });
   const help = h("p", { class: "help note", role: "status" });
   const error = h("p", { class: "error text", role: "alert" });
+  /** Texts are sent one at a time to keep their order. */
+  let sending = Promise.resolve();
 
   /**
-   * Sends one text at a time, to keep their order. The browser asks before it closes a page that still has some.
-   * @param {string[]} texts
+   * While the text waits for its turn, the browser asks before it closes the page.
+   * @param {string} text
    */
-  async function sendInOrder(texts) {
-    const callbacks = texts.map((text) => onSend?.(text));
+  function enqueue(text) {
+    const done = onSend?.(text);
     const warn = (/** @type {Event} */ event) => event.preventDefault();
-    if (texts.length > 1) addEventListener("beforeunload", warn);
+    addEventListener("beforeunload", warn);
 
-    for (const [index, text] of texts.entries()) {
+    sending = sending.then(async () => {
+      removeEventListener("beforeunload", warn);
       const position = await send(`/api/${command}`, text).catch((reason) => {
         setText(error, `${error.textContent}\n“${text}” is not confirmed: ${reason.message}`.trimStart());
         input.value ||= text.trimStart().startsWith("/") ? `/send ${text}` : text;
         return null;
       });
-      callbacks[index]?.(position);
-    }
-    removeEventListener("beforeunload", warn);
+      done?.(position);
+    });
   }
 
   /**
@@ -67,7 +71,7 @@ export function composer(command, label, button, onSend, legend = "") {
   function submit(texts) {
     const reason = refusal(texts, command);
     setText(error, reason);
-    if (!reason) sendInOrder(texts);
+    if (!reason) texts.forEach(enqueue);
     return !reason;
   }
 

@@ -99,3 +99,30 @@ fn browser_sends_no_command_and_no_cut_text() {
     assert_eq!(peer.find_message("/quit")["position"], 4);
     browser.expect_no_errors();
 }
+
+#[test]
+fn typed_text_waits_for_pasted_lines() {
+    let Some(browser) = Browser::start() else { return };
+    let (dir, ports) = Dir::listing(["p1"]);
+    let mut peer = dir.start_node("multicast p1 --no-generate");
+    browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
+    browser.wait_health("The only peer is online");
+    let may_close = "return dispatchEvent(new Event('beforeunload', { cancelable: true }))";
+
+    let may_close_at_once = browser.run(&format!(
+        r"const input = document.querySelector('.composer input');
+          const clipboardData = new DataTransfer();
+          clipboardData.setData('text/plain', 'first\nsecond\nthird');
+          window.confirm = () => true;
+          input.dispatchEvent(new ClipboardEvent('paste', {{ clipboardData }}));
+          input.value = 'typed';
+          input.form.requestSubmit();
+          {may_close}"
+    ));
+    assert_eq!(may_close_at_once, false);
+
+    for (position, text) in (1..).zip(["first", "second", "third", "typed"]) {
+        assert_eq!(peer.find_message(text)["position"], position);
+    }
+    assert_eq!(browser.run(may_close), true);
+}
