@@ -1,4 +1,4 @@
-//! The meaning of a typed line. `composer.js` of the dashboard has the same rules.
+//! The meaning of a typed line.
 
 use crate::classic::split_command;
 
@@ -16,6 +16,8 @@ impl<'a> Entry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
         match split_command(line.trim()) {
             ("", _) => Self::Blank,
+            ("/help", "") => Self::Command("/help", ""),
+            // A pipe may carry indented paths.
             _ if !line.starts_with('/') => Self::Text(line),
             ("/send", text) if !text.is_empty() => Self::Text(text.trim_start()),
             (word, rest) => Self::Command(word, rest.trim_start()),

@@ -224,7 +224,7 @@ impl Page {
         self.recalled = 0;
         let line = self.input.value().to_owned();
 
-        // A stray blank must not send a command to everybody.
+        // A stray blank must not send a command to everybody. The dashboard's `composer.js` has the same rules.
         let typed = Some(line.trim_start()).filter(|it| it.starts_with('/')).unwrap_or(&line);
         match Entry::of(typed) {
             Entry::Command("/quit", "") => return ControlFlow::Break(()),

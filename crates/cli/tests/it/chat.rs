@@ -95,6 +95,14 @@ fn plain_chat_sends_no_command_and_no_cut_line() {
 }
 
 #[test]
+fn plain_chat_sends_an_indented_path_but_no_indented_help() {
+    let group = Group::listed(1, "");
+    let chat = group.spawn(0, "chat").pipe(" /help\n /etc/hosts\n");
+
+    chat.prints(0, "/send TEXT ").prints(0, "    1  web1:  /etc/hosts");
+}
+
+#[test]
 fn screens_come_back_after_ctrl_z() {
     if !has_terminal() {
         return;
