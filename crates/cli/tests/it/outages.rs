@@ -1,7 +1,7 @@
 //! Walks the table "When the agent is away" of `docs/scripts.md`, on a member and on an observer.
 
-use crate::harness::{Group, Process, SOON, children, is_available, secs, signal, wait_until};
-use std::{fs, thread};
+use crate::harness::{Dir, Group, Process, SOON, children, is_available, secs, signal, wait_until};
+use std::{fs, io::Read, net::TcpListener, thread};
 
 const MEMBER: usize = 2;
 const OBSERVER: usize = 3;
@@ -34,6 +34,24 @@ fn table_holds_on_a_member() {
 #[test]
 fn table_holds_on_an_observer() {
     Walk::new(OBSERVER).run();
+}
+
+#[test]
+fn agent_that_dies_before_its_first_answer_counts_as_absent() {
+    let dir = Dir::new();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let agent = thread::spawn(move || {
+        let (mut connection, _) = listener.accept().unwrap();
+        drop(listener);
+
+        // The preface, the settings and the first call arrive in quick succession.
+        connection.set_read_timeout(Some(secs(1))).unwrap();
+        connection.read_to_end(&mut Vec::new()).unwrap_err();
+    });
+
+    dir.run(&format!("lock free --agent {address} -- true")).reports(3, "no agent at");
+    agent.join().unwrap();
 }
 
 impl Walk {
