@@ -1,11 +1,13 @@
 //! A browser, a terminal and a classic peer take part in one chat.
 
 use crate::harness::{
-    Dir, all_join, end_all,
+    Dir, Process, all_join, end_all,
     terminal::{Terminal, has_terminal},
     web::Browser,
 };
 use serde_json::json;
+
+const INPUT: &str = "document.querySelector('.composer input')";
 
 #[test]
 fn browser_terminal_and_peer_chat() {
@@ -63,13 +65,9 @@ fn browser_terminal_and_peer_chat() {
 #[test]
 fn browser_sends_no_command_and_no_cut_text() {
     let Some(browser) = Browser::start() else { return };
-    let (dir, ports) = Dir::listing(["p1"]);
-    let mut peer = dir.start_node("multicast p1 --no-generate");
-    browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
-    browser.wait_health("The only peer is online");
-    let input = "document.querySelector('.composer input')";
+    let (_dir, mut peer) = open_chat_of_one(&browser);
     let insert = |text: &str| {
-        browser.run(&format!("{input}.select()"));
+        browser.run(&format!("{INPUT}.select()"));
         browser.devtools("Input.insertText", &json!({ "text": text }));
         browser.type_keys("\u{e007}");
     };
@@ -87,13 +85,7 @@ fn browser_sends_no_command_and_no_cut_text() {
     browser.type_keys("\u{e003}\u{e007}");
     assert_eq!(peer.find_message(&longest)["position"], 2);
 
-    let question = browser.run(&format!(
-        r"const clipboardData = new DataTransfer();
-          clipboardData.setData('text/plain', 'a\r\n\r\n/quit\n');
-          window.confirm = (text) => (window.question = text);
-          {input}.dispatchEvent(new ClipboardEvent('paste', {{ clipboardData }}));
-          return question"
-    ));
+    let question = browser.run(&format!("{} return question", paste("a\r\n\r\n/quit\n")));
     assert_eq!(question, "Send 2 lines as 2 messages?");
     assert_eq!(peer.find_message("a")["position"], 3);
     assert_eq!(peer.find_message("/quit")["position"], 4);
@@ -103,26 +95,38 @@ fn browser_sends_no_command_and_no_cut_text() {
 #[test]
 fn typed_text_waits_for_pasted_lines() {
     let Some(browser) = Browser::start() else { return };
-    let (dir, ports) = Dir::listing(["p1"]);
-    let mut peer = dir.start_node("multicast p1 --no-generate");
-    browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
-    browser.wait_health("The only peer is online");
+    let (_dir, mut peer) = open_chat_of_one(&browser);
     let may_close = "return dispatchEvent(new Event('beforeunload', { cancelable: true }))";
 
-    let may_close_at_once = browser.run(&format!(
-        r"const input = document.querySelector('.composer input');
-          const clipboardData = new DataTransfer();
-          clipboardData.setData('text/plain', 'first\nsecond\nthird');
-          window.confirm = () => true;
-          input.dispatchEvent(new ClipboardEvent('paste', {{ clipboardData }}));
-          input.value = 'typed';
-          input.form.requestSubmit();
-          {may_close}"
-    ));
+    // In one script, so that the pasted lines are still waiting.
+    let paste_lines = paste("first\nsecond\nthird");
+    let type_text = format!("{INPUT}.value = 'typed'; {INPUT}.form.requestSubmit();");
+    let may_close_at_once = browser.run(&format!("{paste_lines} {type_text} {may_close}"));
     assert_eq!(may_close_at_once, false);
 
     for (position, text) in (1..).zip(["first", "second", "third", "typed"]) {
         assert_eq!(peer.find_message(text)["position"], position);
     }
     assert_eq!(browser.run(may_close), true);
+}
+
+/// Starts a peer that is alone in its group, and opens its chat.
+fn open_chat_of_one(browser: &Browser) -> (Dir, Process) {
+    let (dir, ports) = Dir::listing(["p1"]);
+    let peer = dir.start_node("multicast p1 --no-generate");
+
+    browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
+    browser.wait_health("The only peer is online");
+    (dir, peer)
+}
+
+/// Returns a script that pastes the text and confirms the page's question, which it keeps in `question`.
+fn paste(text: &str) -> String {
+    let literal = json!(text);
+    format!(
+        "const clipboardData = new DataTransfer();
+         clipboardData.setData('text/plain', {literal});
+         window.confirm = (text) => (window.question = text);
+         {INPUT}.dispatchEvent(new ClipboardEvent('paste', {{ clipboardData }}));"
+    )
 }
