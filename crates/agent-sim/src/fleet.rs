@@ -94,8 +94,8 @@ impl Fleet {
     /// Adds a machine to the lists of all agents.
     pub(crate) fn add_machine(&mut self, is_observer: bool) -> usize {
         let index = self.hosts.len();
-        let machine =
-            self.world.add_machine(&format!("n{index}"), self.setup.clock(&mut self.dice));
+        let clock = self.setup.clock(&mut self.dice);
+        let machine = self.world.add_machine(&format!("n{index}"), clock, self.setup.limits);
         machine.disk().delay = self.setup.disk_delay;
 
         self.hosts.push(Host {

@@ -15,6 +15,7 @@ pub(crate) use process::{Ending, Process};
 use crate::{dice::Dice, trace};
 use network::Network;
 use process::Running;
+use roundelay::host::simulated::Limits;
 use std::{
     net::Ipv4Addr,
     path::Path,
@@ -64,11 +65,11 @@ impl World {
     }
 
     /// Adds a machine that is switched off. DNS knows its name.
-    pub(crate) fn add_machine(&mut self, name: &str, clock: Clock) -> Arc<Machine> {
+    pub(crate) fn add_machine(&mut self, name: &str, clock: Clock, limits: Limits) -> Arc<Machine> {
         let ip = Ipv4Addr::new(10, 0, 0, self.machines.len() as u8 + 1).into();
         self.network().set_name(name, vec![ip]);
 
-        let machine = Arc::new(Machine::new(name, ip, clock, self.root().join(name)));
+        let machine = Arc::new(Machine::new(name, ip, clock, limits, self.root().join(name)));
         self.machines.push(Arc::clone(&machine));
         machine
     }

@@ -11,11 +11,11 @@ use crate::payloads::Payloads;
 use arrivals::Arrivals;
 use bytes::Bytes;
 use ids::Ids;
-pub(crate) use ids::WINDOW as ID_WINDOW;
+pub(crate) use ids::window as id_window;
 use roundelay::{
     Delivered, Delivery, MessageId, Name,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
-    host::clock::wall_ms,
+    host::{clock::wall_ms, limits::ordered_messages},
 };
 use roundelay_client::{
     api::v1::{self, delivery::Kind},
@@ -30,10 +30,8 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// The most entries, unless a connected client has not read the older ones.
-const ENTRIES_MAX: usize = 10_000;
-/// The memory limit of the log.
-const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
+/// The memory limit for the payloads of a full log.
+const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 /// The memory of an entry without its payload, including spare capacity and allocator overhead.
 const ENTRY_BYTES: usize = 192;
 
@@ -80,7 +78,7 @@ pub(crate) struct Cursor {
 #[derive(Default)]
 struct Stored {
     /// The next position of each connected reader. The log keeps the messages from there on while
-    /// it has memory, because a burst can be longer than [`ENTRIES_MAX`].
+    /// it has memory, because a burst can be longer than [`ordered_messages`].
     bookmarks: Vec<Weak<AtomicU64>>,
     entries: VecDeque<Entry>,
     bytes: usize,
@@ -451,9 +449,12 @@ impl Stored {
 
     /// Drops the oldest entries beyond the limits.
     fn trim(&mut self) {
-        let unread = if self.entries.len() > ENTRIES_MAX { self.first_unread() } else { 0 };
-        while self.bytes > BYTES_MAX
-            || self.entries.len() > ENTRIES_MAX && self.entries[0].last() < unread
+        let entries_max = ordered_messages();
+        let bytes_max = PAYLOAD_BYTES_MAX + entries_max * ENTRY_BYTES;
+
+        let unread = if self.entries.len() > entries_max { self.first_unread() } else { 0 };
+        while self.bytes > bytes_max
+            || self.entries.len() > entries_max && self.entries[0].last() < unread
         {
             let oldest = self.entries.pop_front().expect("the log exceeds a limit");
             self.bytes -= oldest.bytes();

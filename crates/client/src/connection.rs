@@ -16,7 +16,10 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use roundelay::{
     CredentialsError, Distrust,
-    host::net::{SharedSocket, TcpStream, reset_stream_duration},
+    host::{
+        limits::unread_bytes,
+        net::{SharedSocket, TcpStream, reset_stream_duration},
+    },
 };
 use socket2::SockRef;
 use std::{
@@ -314,7 +317,7 @@ fn handshake(
         .keep_alive_timeout(PING_TIMEOUT)
         // Late answers to cancelled calls count as errors, and must not end the other calls.
         .max_local_error_reset_streams(None)
-        .initial_stream_window_size(UNREAD_BYTES)
+        .initial_stream_window_size(unread_bytes(UNREAD_BYTES))
         .initial_connection_window_size(ALL_UNREAD_BYTES);
     if is_here {
         builder.max_frame_size(LOCAL_FRAME_BYTES);

@@ -1,4 +1,4 @@
-//! The parts of its machine that a process depends on: network, clocks, randomness, threads and disk.
+//! The parts of its machine that a process depends on: network, clocks, randomness, threads, disk and limits.
 //!
 //! The library, the client and the agent get these only from here, and the linter checks that. So a simulation can
 //! take the place of the machine, and runs the code that users run. Files and Unix sockets stay real.
@@ -22,6 +22,7 @@ macro_rules! return_if_simulated {
 
 pub mod clock;
 pub mod disk;
+pub mod limits;
 pub mod net;
 #[cfg(unix)]
 pub mod process;

@@ -1,5 +1,6 @@
 //! Limits on memory, messages and time.
 
+use crate::host::limits::{ordered_messages, published_bytes};
 use roundelay_core::gossip;
 use std::time::Duration;
 
@@ -89,7 +90,7 @@ impl Default for Limits {
             fragment_bytes: 60 << 10,
             unstable_bytes_max: 32 << 20,
             unread_bytes_max: 16 << 20,
-            history_messages_max: 10_000,
+            history_messages_max: ordered_messages(),
             history_bytes_max: 64 << 20,
             multicast_heartbeat: Duration::from_millis(100),
             multicast_repeat: Duration::from_millis(200),
@@ -100,9 +101,9 @@ impl Default for Limits {
             lock_repeat: Duration::from_millis(100),
             try_timeout: Duration::from_secs(1),
             lock_idle: Duration::from_secs(30),
-            rumor_bytes_max: RUMOR_BYTES_MAX,
+            rumor_bytes_max: published_bytes(RUMOR_BYTES_MAX),
             retention_age: Duration::from_mins(10),
-            retention_bytes: 2 * RUMOR_BYTES_MAX,
+            retention_bytes: published_bytes(2 * RUMOR_BYTES_MAX),
             round: Duration::from_millis(50),
             anti_entropy: Duration::from_secs(2),
             // All members may publish, and some former ones.

@@ -1,6 +1,7 @@
 //! The machines of a fleet, and how their agents are configured.
 
 use crate::{dice::Dice, millis, secs, world::Clock};
+use roundelay::host::simulated::Limits;
 use std::time::Duration;
 
 /// The number of members that a group keeps by default.
@@ -35,6 +36,7 @@ pub(crate) struct Setup {
     pub(crate) has_records: bool,
     pub(crate) latency: Duration,
     pub(crate) disk_delay: Duration,
+    pub(crate) limits: Limits,
 }
 
 impl Setup {
@@ -50,6 +52,7 @@ impl Setup {
             has_records: true,
             latency: Duration::ZERO,
             disk_delay: millis(5),
+            limits: Limits::default(),
         }
     }
 
@@ -70,6 +73,7 @@ impl Setup {
             latency: millis(dice.pick(&[0, 20, 60])),
             disk_delay: millis(dice.pick(&[0, 10, 50])),
             has_records: !dice.one_in(3),
+            limits: Limits::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::{disk::Disk, lock};
 use crate::trace;
+use roundelay::host::simulated::Limits;
 use std::{
     net::IpAddr,
     path::PathBuf,
@@ -26,6 +27,7 @@ pub(crate) struct Machine {
     pub(crate) name: String,
     pub(crate) ip: IpAddr,
     pub(crate) dir: PathBuf,
+    pub(super) limits: Limits,
     clock: Clock,
     /// The true time of the last boot.
     booted: Mutex<Duration>,
@@ -37,9 +39,9 @@ impl Clock {
 }
 
 impl Machine {
-    pub(super) fn new(name: &str, ip: IpAddr, clock: Clock, dir: PathBuf) -> Self {
+    pub(super) fn new(name: &str, ip: IpAddr, clock: Clock, limits: Limits, dir: PathBuf) -> Self {
         let disk = Mutex::new(Disk::new(dir.clone()));
-        Self { name: name.into(), ip, dir, clock, booted: Mutex::default(), disk }
+        Self { name: name.into(), ip, dir, limits, clock, booted: Mutex::default(), disk }
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {

@@ -12,7 +12,7 @@ use futures_util::{
 };
 use roundelay::host::{
     net::KnownHosts,
-    simulated::{self, Listener, Stream},
+    simulated::{self, Limits, Listener, Stream},
 };
 use std::{
     any::Any,
@@ -203,6 +203,10 @@ impl simulated::Process for Process {
 
     fn random(&self) -> u64 {
         lock(&self.dice).number()
+    }
+
+    fn limits(&self) -> Limits {
+        self.machine.limits
     }
 
     fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {

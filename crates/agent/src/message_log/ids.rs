@@ -1,13 +1,16 @@
 //! The ids of the last ordered messages, by which an agent recognizes a repetition.
 
 use foldhash::fast::RandomState;
-use roundelay::MessageId;
+use roundelay::{MessageId, host::limits::ordered_messages};
 use std::collections::{HashMap, VecDeque, hash_map::Entry};
 
-/// A message repeats another one only within this many positions, and this many bytes of payload. A member that joins
-/// gets as many earlier messages, so all members come to the same result.
-pub(crate) const WINDOW: u64 = 10_000;
 const WINDOW_BYTES: u64 = 64 << 20;
+
+/// A message repeats another one only within this many positions, and [`WINDOW_BYTES`] of payload. A member that joins
+/// gets as many earlier messages, so all members come to the same result.
+pub(crate) fn window() -> u64 {
+    ordered_messages() as u64
+}
 
 /// The ids that the own node has delivered.
 #[derive(Default)]
@@ -43,7 +46,7 @@ impl Ids {
 
     /// Whether a message within the window is missing.
     pub(super) fn has_gap(&self) -> bool {
-        self.missed > self.last.saturating_sub(WINDOW)
+        self.missed > self.last.saturating_sub(window())
     }
 
     /// Whether this knows the id of each message after this position.
@@ -97,7 +100,7 @@ impl Ids {
     /// Forgets the ids that the next message cannot repeat.
     fn expire(&mut self) {
         let is_old = |seen: &mut Seen| {
-            seen.position + WINDOW <= self.last || seen.bytes_before + WINDOW_BYTES < self.bytes
+            seen.position + window() <= self.last || seen.bytes_before + WINDOW_BYTES < self.bytes
         };
 
         while let Some(old) = self.by_age.pop_front_if(is_old) {
@@ -123,19 +126,19 @@ mod tests {
     fn repetition_counts_within_the_window() {
         let mut ids = Ids::default();
         assert_eq!([ids.add(1, Some(id(1)), 0), ids.add(2, Some(id(2)), 0)], [None, None]);
-        (3..=WINDOW).for_each(|position| _ = ids.add(position, None, 0));
+        (3..=window()).for_each(|position| _ = ids.add(position, None, 0));
         assert!(ids.is_complete_after(0));
 
-        assert_eq!(ids.add(WINDOW + 1, Some(id(1)), 0), Some(1));
-        assert_eq!(ids.add(WINDOW + 2, Some(id(1)), 0), Some(1));
-        assert_eq!(ids.add(WINDOW + 3, Some(id(2)), 0), None);
+        assert_eq!(ids.add(window() + 1, Some(id(1)), 0), Some(1));
+        assert_eq!(ids.add(window() + 2, Some(id(1)), 0), Some(1));
+        assert_eq!(ids.add(window() + 3, Some(id(2)), 0), None);
         assert!(!ids.is_complete_after(1) && ids.is_complete_after(2));
     }
 
     #[test]
     fn id_ends_with_the_history_of_its_message() {
         let limits = roundelay::Limits::default();
-        assert_eq!(WINDOW, limits.history_messages_max as u64);
+        assert_eq!(window(), limits.history_messages_max as u64);
 
         let mut ids = Ids::default();
         ids.add(1, Some(id(1)), 1);

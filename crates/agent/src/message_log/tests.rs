@@ -21,7 +21,7 @@ fn burst_is_kept_for_a_connected_reader() {
 
     drop(bookmark);
     log.add_all([(message(20_000), None, None)]);
-    assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
+    assert_eq!(log.stored().entries.len(), ordered_messages());
 }
 
 #[test]
@@ -78,7 +78,7 @@ async fn readers_are_told_of_gaps() {
     assert_eq!(read(3).await, Some((missed(3, 4), 5)));
     assert!(matches!(read(5).await, Some((Kind::Message(_), 6))));
 
-    for position in 6..=ENTRIES_MAX as u64 + 10 {
+    for position in 6..=ordered_messages() as u64 + 10 {
         log.add_all([(message(position), None, None)]);
     }
     assert_eq!(read(2).await, Some((missed(2, 10), 11)));

@@ -5,7 +5,7 @@
 
 use crate::{
     group::{GroupState, route::GROUP_TIMEOUT},
-    message_log::{ID_WINDOW, MessageLog},
+    message_log::{MessageLog, id_window},
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
@@ -167,7 +167,7 @@ impl EarlierIds {
     }
 
     fn counts(&self, sent: &v1::SentId) -> bool {
-        self.log.reached().saturating_sub(sent.position) < ID_WINDOW
+        self.log.reached().saturating_sub(sent.position) < id_window()
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {

@@ -17,7 +17,7 @@ use crate::{
     view::{Member, View},
 };
 use alloc::{collections::BTreeMap, vec, vec::Vec};
-use core::{fmt::Debug, hash::Hash, mem, time::Duration};
+use core::{fmt::Debug, hash::Hash, mem, num::NonZeroUsize, time::Duration};
 
 /// How long a message waits for its reply before it is repeated.
 const REPEAT: Duration = Duration::from_millis(250);
@@ -37,7 +37,7 @@ pub(crate) trait Owner: Protocol<Timer = Timer> + Sized {
     /// The step after an exchange.
     type Next: Clone + Debug + Eq + Hash;
 
-    /// The most records in one message of a hand-off.
+    /// The most records that fit into one message.
     const CHUNK: usize;
 
     fn message(batch: Batch<Self::Entry>) -> Self::Message;
@@ -63,6 +63,8 @@ pub(crate) struct Register<P: Owner> {
     exchanges: BTreeMap<u64, Exchange<P::Next>>,
     last_exchange: u64,
     hand_off: HandOff,
+    /// The most records in one message of a hand-off.
+    chunk: usize,
     departure: Departure,
     /// Each attempt to leave has its own exchange. The sender of an earlier promise may rely on this member by now.
     keep_exchange: u64,
@@ -121,6 +123,7 @@ impl<P: Owner> Register<P> {
             exchanges: BTreeMap::new(),
             last_exchange: 0,
             hand_off: HandOff::default(),
+            chunk: P::CHUNK,
             departure: Departure::Staying,
             keep_exchange: KEEP,
             sources: None,
@@ -142,6 +145,10 @@ impl<P: Owner> Register<P> {
     pub(crate) fn configure(&mut self, has_disk: bool) {
         self.disk = has_disk.then(Disk::default);
         self.sources = Some(self.other_ids());
+    }
+
+    pub(crate) fn limit_chunks(&mut self, records: NonZeroUsize) {
+        self.chunk = records.get().min(P::CHUNK);
     }
 
     /// Returns the number of the last change that needs a save.
@@ -391,7 +398,7 @@ impl<P: Owner> Register<P> {
         let HandOff { receivers, awaited, number, after } = &mut self.hand_off;
         awaited.retain(|member| *member != from);
 
-        let mut rest = self.table.after(after.as_ref()).skip(P::CHUNK - 1);
+        let mut rest = self.table.after(after.as_ref()).skip(self.chunk - 1);
         let Some((last, _)) = rest.next().zip(rest.next()) else {
             // That was the last chunk.
             return receivers.clone_from(awaited);
@@ -429,7 +436,7 @@ impl<P: Owner> Register<P> {
     fn send_chunk(&self, cx: &mut Context<'_, P>) {
         let HandOff { awaited, number, after, .. } = &self.hand_off;
         if !awaited.is_empty() {
-            let records = self.table.after(after.as_ref()).take(P::CHUNK).cloned().collect();
+            let records = self.table.after(after.as_ref()).take(self.chunk).cloned().collect();
             self.send(awaited, *number, records, cx);
         }
     }

@@ -196,6 +196,7 @@ impl Scheduler {
                 self.exchange(ticket, request.job.clone(), Next::Withdraw { request, fence }, cx);
             }
             Command::Configure { has_disk } => self.register.configure(has_disk),
+            Command::LimitChunks(records) => self.register.limit_chunks(records),
             Command::Saved { change, is_ok } => self.register.on_saved(change, is_ok, cx),
             Command::HandOver { is_leaving } => self.register.hand_over(is_leaving, cx),
             Command::Cancel(ticket) => self.register.cancel(ticket),

@@ -14,7 +14,7 @@ use crate::{
     view::View,
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
-use core::time::Duration;
+use core::{num::NonZeroUsize, time::Duration};
 
 /// Jobs for another member, which merges them with its own. Earlier versions read it as a [`jobs::Message`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -134,6 +134,9 @@ pub enum Command {
         /// The call.
         notice: Box<Notice>,
     },
+    /// Hand at most this many records to a new member in one message. Only simulations need that.
+    #[doc(hidden)]
+    LimitChunks(NonZeroUsize),
 }
 
 /// News about a run.

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     error::Failure,
     event::{Event, Installed},
+    host::limits::job_chunk,
     shared::Shared,
     storage::{StorageError, jobs::JobFile, values::ValueFile},
     values::RetainError,
@@ -116,6 +117,9 @@ impl Executor {
         self.command(Command::Scheduler(scheduler::Command::Configure {
             has_disk: jobs.is_some(),
         }));
+        if let Some(records) = job_chunk() {
+            self.command(Command::Scheduler(scheduler::Command::LimitChunks(records)));
+        }
         if let Some(jobs) = jobs.filter(|jobs| !jobs.is_empty()) {
             self.command(Command::Scheduler(scheduler::Command::Restore(jobs)));
         }

@@ -10,6 +10,7 @@ use std::{
     fs::File,
     io,
     net::{IpAddr, SocketAddr},
+    num::NonZeroUsize,
     process::Command,
     sync::Arc,
     task::{Context, Poll},
@@ -27,6 +28,7 @@ pub trait Process: Send + Sync {
     fn boot_time(&self) -> Duration;
     fn wall_time(&self) -> SystemTime;
     fn random(&self) -> u64;
+    fn limits(&self) -> Limits;
 
     fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
     fn known_hosts(&self) -> &KnownHosts;
@@ -49,6 +51,15 @@ pub trait Process: Send + Sync {
     fn exec(&self, command: &Command);
     /// Whether the process has ended. Its destructors still run, but must have no effect.
     fn has_ended(&self) -> bool;
+}
+
+/// The answers of [`limits`](super::limits). None stands for the usual one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits {
+    pub published_divisor: Option<usize>,
+    pub ordered_messages: Option<usize>,
+    pub unread_bytes: Option<u32>,
+    pub job_chunk: Option<NonZeroUsize>,
 }
 
 /// A simulated port. Dropping it closes the port.

@@ -8,7 +8,10 @@ use super::{
 };
 use bytes::Bytes;
 use rangemap::RangeSet;
-use roundelay::{InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table};
+use roundelay::{
+    InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table,
+    host::limits::published_bytes,
+};
 use roundelay_client::api::v1::{self, listen_request::Topics};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -201,7 +204,8 @@ impl Stored {
         let may_have_expired = since_ms < ms_before(now_ms, AGE_MAX.as_millis() as u64);
         let may_be_displaced = || {
             let newer = self.blocks.iter().filter(|block| block.published_ms() >= since_ms);
-            newer.map(StoredBlock::bytes).sum::<usize>() >= BYTES_MAX - RUMOR_BYTES_MAX
+            newer.map(StoredBlock::bytes).sum::<usize>()
+                >= published_bytes(BYTES_MAX - RUMOR_BYTES_MAX)
         };
 
         let lacks_undated =
@@ -254,12 +258,13 @@ impl Stored {
             self.after_freeze = now_ms..now_ms + FREEZE_MS;
         }
 
+        let bytes_max = published_bytes(BYTES_MAX);
         while let Some(block) =
-            self.blocks.pop_front_if(|block| self.bytes > BYTES_MAX || block.is_old(now_ms))
+            self.blocks.pop_front_if(|block| self.bytes > bytes_max || block.is_old(now_ms))
         {
             self.first = block.numbers().end;
             self.bytes -= block.bytes();
-            if self.topic_bytes[&block.topic] <= QUIET_BYTES {
+            if self.topic_bytes[&block.topic] <= published_bytes(QUIET_BYTES) {
                 self.reserve_bytes += block.bytes();
                 // A small payload shares its memory with its neighbors, which may be dropped now.
                 let payload = Bytes::copy_from_slice(&block.payload);
@@ -269,9 +274,10 @@ impl Stored {
             }
         }
 
+        let reserve_max = published_bytes(RESERVE_BYTES);
         while let Some(block) = self
             .reserve
-            .pop_front_if(|block| self.reserve_bytes > RESERVE_BYTES || block.is_old(now_ms))
+            .pop_front_if(|block| self.reserve_bytes > reserve_max || block.is_old(now_ms))
         {
             self.reserve_bytes -= block.bytes();
             self.discard(&block);
