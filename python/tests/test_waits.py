@@ -5,8 +5,9 @@ import math
 import socket
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager
+from contextvars import copy_context
 
 import pytest
 
@@ -34,7 +35,7 @@ def _silent(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def call(function: str, /, **options: object) -> None:
+def call(function: str, /, **options: object) -> object:
     parameters = inspect.signature(getattr(roundelay, function)).parameters
     required = {
         name: 60 if name == "ttl" else "a" for name, it in parameters.items() if it.default is it.empty
@@ -44,6 +45,7 @@ def call(function: str, /, **options: object) -> None:
     if isinstance(result, AbstractContextManager):
         with result:
             pass
+    return result
 
 
 @pytest.mark.usefixtures("_silent")
@@ -115,15 +117,16 @@ def test_timeout_may_be_endless(timeout: float) -> None:
 def test_wait_for_an_own_lock_is_reported(
     topic: str, outer: dict[str, int], function: str, inner: dict[str, int], caplog: pytest.LogCaptureFixture
 ) -> None:
-    def warnings_of_a_call() -> int:
-        with pytest.raises(roundelay.LockBusy):
-            call(function, name=topic, timeout=0.5, **inner)
-        return caplog.text.count(warning)
-
-    # On a busy machine, the time may be over before the call looks for a reason.
     warning = f"already holds the lock {topic}"
-    with roundelay.lock(topic, **outer):
-        wait_until(warnings_of_a_call)
+    with ThreadPoolExecutor() as pool, roundelay.lock(topic, **outer):
+        waiter = pool.submit(copy_context().run, call, function, name=topic, timeout=60, **inner)
+        wait_until(lambda: warning in caplog.text)
+
+        # Further checks must not repeat the warning.
+        assert not wait([waiter], timeout=0.3).done
+
+    if isinstance(hold := waiter.result(), roundelay.Hold):
+        roundelay.release(topic, hold.id)
     assert caplog.text.count(warning) == 1
 
 

@@ -1,11 +1,11 @@
 //! A call whose time is over says what its agent has waited for.
 
-use super::on_fleet;
+use super::{observed, on_fleet};
 use crate::{
-    fleet::{Setup, connect},
-    secs,
+    fleet::{Setup, calls, connect},
+    millis, secs,
 };
-use roundelay_client::ErrorKind;
+use roundelay_client::{ErrorKind, api::v1};
 use tokio::time::sleep;
 
 const MAY_TAKE_EFFECT: &str = "may still take effect";
@@ -57,5 +57,76 @@ fn read_under_a_lock_blames_the_members_and_changes_nothing() {
         let text = error.to_string();
         assert_eq!(error.kind(), ErrorKind::TimedOut);
         assert!(text.contains("the members") && !text.contains(MAY_TAKE_EFFECT), "{text}");
+    });
+}
+
+#[test]
+fn timeouts_blame_no_healthy_agent() {
+    on_fleet(Setup::of(3), |fleet| {
+        let hold = fleet.call(0, async |client| client.acquire("a", secs(3600)).await.unwrap());
+
+        // The agent still has its majority when the calls arrive, and so accepts them.
+        (1..3).for_each(|at| fleet.freeze(at));
+        let renewals = [100, 1000, 2000, 2500, 3000, 3500, 4000, 5000, 6000, 8000].map(|limit| {
+            let id = hold.id.clone();
+            fleet.spawn(0, async move {
+                connect().await.with_timeout(millis(limit)).renew("a", &id).await.unwrap_err()
+            })
+        });
+
+        for renewal in renewals {
+            let text = fleet.join(renewal).to_string();
+            assert!(!text.contains("does not respond"), "{text}");
+        }
+    });
+}
+
+#[test]
+fn every_refusal_names_the_holder_and_counts_the_waiters() {
+    on_fleet(observed(), |fleet| {
+        for holder in fleet.present() {
+            let lock = ["a", "b", "c", "d"][holder];
+            fleet.hold(holder, lock);
+            fleet.wait_for_lock(2, lock);
+            fleet.wait(millis(200));
+
+            for at in fleet.present() {
+                for limit in [0, 50].map(millis) {
+                    let error = fleet.call(at, async move |client| {
+                        client.with_timeout(limit).lock(lock).await.unwrap_err()
+                    });
+
+                    let text = error.to_string();
+                    assert_eq!(error.kind(), ErrorKind::Busy, "on n{at}: {text}");
+                    assert!(text.contains(&format!("held by n{holder} for ")), "on n{at}: {text}");
+                    assert!(text.contains("; 1 other client waits"), "on n{at}: {text}");
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn publisher_learns_which_agents_lack_its_message() {
+    let publish = |nodes| async move {
+        let audience = Some(v1::Audience { nodes, within_ms: Some(200) });
+        let request = v1::PublishRequest { topic: "news".into(), audience, ..<_>::default() };
+        let published = calls().await.unwrap().publish(request).await.unwrap();
+
+        let reach = published.into_inner().reach.unwrap();
+        assert!(!reach.enough);
+        (reach.heard, reach.missing)
+    };
+
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.wait(secs(5));
+        for _ in 0..8 {
+            assert_eq!(fleet.run(0, publish(4)), (3, vec![]));
+        }
+
+        fleet.freeze(2);
+        for _ in 0..8 {
+            assert_eq!(fleet.run(0, publish(3)), (2, vec!["n2".to_owned()]));
+        }
     });
 }

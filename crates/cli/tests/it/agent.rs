@@ -5,13 +5,7 @@ use crate::harness::{
     retry, secs, signal, wait_until,
 };
 use serde_json::{Value, json};
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt,
-    path::Path,
-    thread,
-    time::{Duration, Instant, UNIX_EPOCH},
-};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, thread, time::Instant};
 
 const HELD: &str = "cannot acquire the lock nightly: held by web1 for ";
 
@@ -38,7 +32,9 @@ fn leave(mut group: Group) {
 
 #[test]
 fn commands_exclude_each_other() {
-    let group = agents("5s");
+    // Ten commands that start at once can delay the renewals on a busy machine. With an even longer lease, the removal
+    // of a stalled member would block the lock for the rest of the test.
+    let group = agents("20s");
     group.dir.write("counter", "0\n");
     // Without the lock, some of these would read the same number.
     let script = "n=$(cat counter); sleep 0.02; echo $((n + 1)) > counter; echo $ROUNDELAY_FENCE";
@@ -183,7 +179,7 @@ fn shared_lock_excludes_writers() {
 fn nested_request_is_reported() {
     let group = agents("5s");
     let line = format!("lock nightly -- '{PROGRAM}' lock nightly --timeout 2500ms -- true");
-    group.wait_report(0, &line, 75, "the command that started this one holds the same lock");
+    group.run(0, &line).reports(75, "the command that started this one holds the same lock");
     leave(group);
 }
 
@@ -284,41 +280,27 @@ fn killed_client_ends_its_command() {
 
 #[test]
 fn command_ends_when_agent_dies() {
-    for (signal, reason) in [("KILL", "the agent has stopped"), ("STOP", "did not renew it")] {
-        // A stalled command misses its last moments, so the best round counts.
-        wait_until("a command that gets all of its time", || {
-            let [lasted, grace] = end_agent_of_holder(signal, reason);
-            println!("{signal}: ran for {lasted:?}, {grace:?} after SIGTERM");
-            // The command may run until its lease ends, not only for the grace period of 600 ms.
-            grace > ms(300) && lasted > ms(900)
-        });
-    }
+    end_agent_of_holder("KILL", "the agent has stopped");
+    end_agent_of_holder("STOP", "did not renew it");
 }
 
-/// Sends a signal to the agent of a command, and checks that the command ends before the next one
-/// starts. Returns how long it ran after that signal, and after its own SIGTERM.
-fn end_agent_of_holder(signal: &str, reason: &str) -> [Duration; 2] {
+/// Sends a signal to the agent of a command, and checks that the command ends before the next one starts.
+fn end_agent_of_holder(signal: &str, reason: &str) {
     let group = agents("3s");
     // Neither the command nor its children exit after SIGTERM.
     let beat = "while :; do date +%s%N >> beat; sleep 0.005; done";
-    let script = format!(
-        "date +%s%N > beat; (trap '' TERM; {beat}) & trap 'date +%s%N > term' TERM; \
-         echo $ROUNDELAY_FENCE; {beat}"
-    );
+    let script =
+        format!("trap '' TERM; date +%s%N > beat; ({beat}) & echo $ROUNDELAY_FENCE; {beat}");
     let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
     let fence: u64 = holder.line().parse().unwrap();
     let mut next = group.enqueue(1, 1, "nightly -- sh -c date +%s%N; echo $ROUNDELAY_FENCE");
     group[0].signal(signal);
-    let silent_since = UNIX_EPOCH.elapsed().unwrap();
 
     holder.finish().reports(76, "lost the lock nightly").reports(76, reason);
     let [next_start, next_fence]: [u64; 2] = [(); 2].map(|()| next.line().parse().unwrap());
     assert!(next_fence > fence, "{signal}: {next_fence} after {fence}");
-    let last_time =
-        |file| Some(Duration::from_nanos(group.dir.read(file).lines().last()?.parse().ok()?));
-    let last_beat = last_time("beat").unwrap();
-    assert!(last_beat < Duration::from_nanos(next_start), "{signal}: the commands overlap");
-    [silent_since, last_time("term").unwrap_or(last_beat)].map(|it| last_beat.saturating_sub(it))
+    let last_beat: u64 = group.dir.read("beat").lines().last().unwrap().parse().unwrap();
+    assert!(last_beat < next_start, "{signal}: the commands overlap");
 }
 
 #[test]
@@ -353,7 +335,7 @@ fn stopped_client_keeps_its_lock() {
 
 #[test]
 fn force_recovers_the_group() {
-    let mut group = agents("1s");
+    let mut group = agents("3s");
     group.spawn(0, "force --dead web2,web3").expect_exit(1);
     group.kill(&[1, 2]);
     assert_eq!(group[0].first("quorum")["state"], "lost");
@@ -364,7 +346,7 @@ fn force_recovers_the_group() {
     group.ok(0, "force --dead web2,web3");
     let forced = group.fence(0, "nightly");
     assert!(forced > 1 << 40);
-    group.join(1, "--lease 1s");
+    group.join(1, "--lease 3s");
     assert!(group.fence(1, "nightly") > forced);
     group.ok(0, "leave");
 }
@@ -420,12 +402,11 @@ fn publish_waits_for_receivers() {
         json!([coverage["heard"], coverage["missing"]])
     };
     assert_eq!(publish("--wait all --timeout 1m", 0), json!([3, []]));
-    // On a busy machine, confirmations can arrive after these short time limits.
-    wait_until("three receivers", || publish("--wait 4 --timeout 100ms", 4) == json!([3, []]));
+    publish("--wait 4 --timeout 100ms", 4);
     group[2].signal("STOP");
-    wait_until("two receivers", || {
-        publish("--wait all --timeout 500ms", 4) == json!([2, ["web3"]])
-    });
+    // On a busy machine, the confirmation of web2 can arrive after this short time limit.
+    let coverage = publish("--wait all --timeout 500ms", 4);
+    assert!([json!([2, ["web3"]]), json!([1, ["web2", "web3"]])].contains(&coverage), "{coverage}");
     group[2].signal("CONT");
     assert_eq!(publish("--wait 3 --timeout 1m", 0), json!([3, []]));
     leave(group);

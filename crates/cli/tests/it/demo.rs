@@ -1,7 +1,7 @@
 //! The demo: it checks real processes, and stops them at the end.
 
 use crate::harness::{
-    Dir, Process, best_round, children, is_alive, retry, secs, signal, wait_until, web,
+    Dir, Process, assert_within, children, is_alive, retry, secs, signal, wait_until, web,
 };
 use serde_json::Value;
 use std::{
@@ -77,13 +77,11 @@ fn dashboard_opens_on_request() {
 #[test]
 fn tour_continues_by_itself() {
     let dir = Dir::new();
-    // After Ctrl-C, the demo waits up to 2 s for the last messages instead of 20 s.
-    best_round("the exit", secs(20), || {
-        let mut demo = dir.start("demo --tour --nodes 4 --output json");
-        demo.wait_count("chapter", 3);
-        // The network is cut at this moment.
-        interrupt(&mut demo)
-    });
+    let mut demo = dir.start("demo --tour --nodes 4 --output json");
+    demo.wait_count("chapter", 3);
+
+    // The network is cut at this moment. After Ctrl-C, the demo waits up to 2 s for the last messages instead of 20 s.
+    assert_within("the exit", interrupt(&mut demo), secs(20));
 }
 
 #[test]

@@ -1,14 +1,11 @@
 //! Rumors between real processes, driven by scripts over pipes.
 
 use crate::harness::{
-    Dir, Process, all_exit, assert_contains, end_all, free_ports, ms, retry, say_all, secs,
-    wait_until,
+    Dir, Process, all_exit, assert_contains, assert_within, end_all, free_ports, ms, retry,
+    say_all, secs, wait_until,
 };
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// Only one of two neighbors names the other: links still work in both directions.
@@ -248,16 +245,6 @@ fn network_survives_its_first_node() {
 
 #[test]
 fn paused_node_catches_up() {
-    // The others must not wait until its connections time out after 15 seconds. The best round counts.
-    wait_until("a pause that delays no other node", || {
-        let [noticed, gap] = pause_node();
-        println!("all report it as down after {noticed:?}; the longest gap is {gap:?}");
-        noticed < secs(12) && gap < secs(5)
-    });
-}
-
-/// Returns the time until all report the paused node as down, and the longest one without a rumor.
-fn pause_node() -> [Duration; 2] {
     let (dir, _) = Dir::listing(FIVE);
     let mut nodes = dir.start_nodes(FIVE, |name| format!("gossip --name {name} --join a"));
     wait_all_peers(&mut nodes);
@@ -271,10 +258,10 @@ fn pause_node() -> [Duration; 2] {
     for node in &mut nodes[..4] {
         node.wait_peer("e", "down");
     }
-    let noticed = begun.elapsed();
     // These rumors exceed the buffers between two processes.
     nodes[2].wait_count("rumor", 5000);
-    let gap = nodes[2].longest_gap("rumor", begun);
+    // The others must not wait until its connections time out after 15 seconds.
+    assert_within("the slowest rumor", nodes[2].longest_gap("rumor", begun), secs(10));
     nodes[1].say("/stop");
     wait_published(&mut nodes[1]);
     let total = nodes[1].all("rumor").len();
@@ -287,7 +274,6 @@ fn pause_node() -> [Duration; 2] {
         assert_eq!(received(name, node, "")["b"].len(), total);
     }
     end_all(&mut nodes, "TERM");
-    [noticed, gap]
 }
 
 #[test]

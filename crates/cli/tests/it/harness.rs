@@ -5,9 +5,11 @@
 //!
 //! A busy machine can stall any process for a second or more. So a test waits for a condition, for
 //! up to [`SOON`], and asserts no rate. To show that the program does not wait for a timeout, it sets
-//! that timeout to an hour, or uses [`best_round`] if the timeout is fixed. If a lock or a view has to
-//! last, the lease is at least 3 s, because members suspect each other after three quarters of a
-//! short lease.
+//! that timeout to an hour. If the timeout is fixed, the test uses [`assert_within`] with seconds to
+//! spare, or [`most_rounds`]. Tight bounds belong in the scripts of `crates/agent-sim`.
+//!
+//! If a lock or a view has to last, the lease is at least 3 s, because members suspect each other after
+//! three quarters of a short lease.
 
 pub(crate) mod calls;
 pub(crate) mod cluster;
@@ -94,20 +96,29 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     retry(what, || holds().then_some(()));
 }
 
-/// Repeats a round until the time that it measures is below the limit. A busy machine only adds to
-/// that time, and a program that waits too long does so in every round.
+/// Requires that a short round succeeds far more often than it fails. Use it where a busy machine can spoil a round.
+///
+/// The test needs ten good rounds, and two more for each bad one. A fault in half of all rounds passes less than one run
+/// in a hundred. A machine that spoils a tenth of the rounds fails less than one run in 10,000.
 #[track_caller]
-pub(crate) fn best_round(what: &str, limit: Duration, mut round: impl FnMut() -> Duration) {
-    let mut is_in_time = || {
-        let took = round();
-        println!("{what}: {took:?}");
-        took < limit
-    };
+pub(crate) fn most_rounds(what: &str, mut is_good: impl FnMut() -> bool) {
+    let mut good = 0;
+    let mut bad = 0;
 
-    // One slow round must not use up the whole wait.
-    if !(0..2).any(|_| is_in_time()) {
-        wait_until(&format!("{what} within {limit:?}"), is_in_time);
+    while good < 10 + 2 * bad {
+        if is_good() {
+            good += 1;
+        } else {
+            bad += 1;
+        }
+        assert!(bad < 20, "{what} in only {good} of {} rounds", good + bad);
     }
+}
+
+#[track_caller]
+pub(crate) fn assert_within(what: &str, took: Duration, limit: Duration) {
+    println!("{what} took {took:?}");
+    assert!(took < limit, "{what} took {took:?}, but the limit is {limit:?}");
 }
 
 #[track_caller]

@@ -1,14 +1,11 @@
 //! The total order between real processes, driven by scripts over pipes.
 
 use crate::harness::{
-    Dir, Process, all_exit, all_join, all_receive, best_round, end_all, is_error, ms, proxy::Proxy,
+    Dir, Process, all_exit, all_join, all_receive, assert_within, end_all, is_error, proxy::Proxy,
     say_all, secs, wait_until,
 };
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 
 const FOUR: [&str; 4] = ["p1", "p2", "p3", "p4"];
 const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
@@ -73,13 +70,9 @@ fn settle(peers: &mut [Process]) {
     }
 }
 
+/// A link is reset twice under load.
 #[test]
 fn generated_messages_are_ordered() {
-    best_round("a delivery after each reset", secs(5), order_despite_resets);
-}
-
-/// Resets a link twice under load, and returns the longest time without a delivery.
-fn order_despite_resets() -> Duration {
     let (dir, mut ports) = Dir::listing(FOUR);
     // p1 dials p2 through a proxy.
     let (proxy, other) = (Proxy::to(ports[1]), Dir::new());
@@ -97,11 +90,11 @@ fn order_despite_resets() -> Duration {
     }
     all_deliver(&mut peers, 1200);
     let gap = peers[0].longest_gap("delivered", began);
+    assert_within("the slowest delivery", gap, secs(5));
     settle(&mut peers);
     assert_eq!(proxy.forwarded(), 3, "the first link, and one after each reset");
     assert_eq!(check_senders(&common_order(&peers), peers[0].all("view").len()), 4);
     end_all(&mut peers, "/quit");
-    gap
 }
 
 #[test]
@@ -154,22 +147,13 @@ fn single_script_forms_a_group() {
 
 #[test]
 fn killed_member_returns_and_catches_up() {
-    // The others notice the closed links. Silence alone would take them 3 s.
-    best_round("a delivery after the kill", ms(2500), kill_and_restart_member);
-}
-
-/// Returns the longest time without a delivery while the member was away.
-fn kill_and_restart_member() -> Duration {
     let (dir, _) = Dir::listing(FIVE);
     let mut peers = Vec::from(start(&dir, FIVE, 40));
     all_deliver(&mut peers, 300);
-    let killed = Instant::now();
     peers.remove(2).kill();
-    let mut gap = Duration::ZERO;
     for peer in &mut peers {
         assert!(peer.wait_view(&["p1", "p2", "p4", "p5"]) > 1);
         peer.wait_count("delivered", order(peer).len() + 100);
-        gap = gap.max(peer.longest_gap("delivered", killed));
     }
 
     let restarted = Instant::now();
@@ -185,7 +169,6 @@ fn kill_and_restart_member() -> Duration {
     // All members have the whole order, including the one that was killed.
     assert!(common_order(&peers).len() > 500);
     end_all(&mut peers, "/quit");
-    gap
 }
 
 /// After most members have lost their memory, nobody can join, and each peer says why.

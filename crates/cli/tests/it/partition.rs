@@ -2,14 +2,17 @@
 //! the network lost them.
 
 use crate::harness::{
-    Dir,
+    Dir, assert_within,
     cluster::{ALL, Cluster, NAMES},
     fence,
     history::check_order,
     ms, retry, secs,
 };
 use serde_json::Value;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The time limit for the reaction to a partition, which takes three to six seconds on an idle machine.
+const REACTION_MAX: Duration = secs(15);
 
 fn delivered(cluster: &mut Cluster, index: usize) -> usize {
     cluster[index].drain();
@@ -37,7 +40,7 @@ fn minority_delivers_nothing() {
     (3..5).for_each(|index| cluster[index].find_quorum("lost"));
     println!("the minority reports the lost quorum after {:?}", cut.elapsed());
     cluster.wait_view(&[0, 1, 2]);
-    println!("the majority has a new view after {:?}", cut.elapsed());
+    assert_within("the new view of the majority", cut.elapsed(), REACTION_MAX);
     let counts = ALL.map(|index| delivered(&mut cluster, index));
     cluster.talk(&ALL, 80);
     (0..3).for_each(|index| cluster[index].wait_count("delivered", counts[index] + 3 * 80));
@@ -94,7 +97,7 @@ fn cut_off_holder(closes: bool) {
     println!("the holder knows after {:?}", cut.elapsed());
     let second = fence(&cluster[0].wait_for("acquired"));
     let took = cluster[0].seen.last().unwrap().0 - cut;
-    println!("the lock is granted on the other side after {took:?}");
+    assert_within("the grant on the other side", took, REACTION_MAX);
     assert!(second > first, "{second} after {first}");
     assert!(took > secs(3), "{took:?}: the lease was running");
     // No lease remains on this side.
@@ -142,8 +145,10 @@ fn mute_member_is_left_out() {
     agree(&mut cluster, "one");
 
     // One direction of one link fails: one of its two members must leave the view.
+    let cut = Instant::now();
     cluster.net.cut(0, 1, true);
     cluster.wait_view(&[0, 2, 3, 4]);
+    assert_within("the view without the failed link", cut.elapsed(), secs(30));
     cluster.talk(&[0, 2, 3, 4], 40);
     cluster.heal();
     cluster.wait_view(&ALL);

@@ -1,8 +1,8 @@
 //! The lock between real processes, driven by scripts over pipes.
 
 use crate::harness::{
-    Dir, Process, SOON, all_exit, all_join, end_all, fence, is_error, json_lines, listen_all,
-    members, ms, say_all, secs,
+    Dir, Process, SOON, all_exit, all_join, assert_within, end_all, fence, is_error, json_lines,
+    listen_all, members, ms, say_all, secs,
 };
 use serde_json::{Value, json};
 use std::{
@@ -311,7 +311,7 @@ fn ring_survives_killed_holder() {
         }
         // The waiter gets the lock when the lease of the dead holder has expired, and not before.
         let (second, took) = wait_grant(&mut peers[2], killed);
-        println!("{mode}: the next grant came {took:?} after the holder was killed");
+        assert_within(&format!("{mode}: the grant after the kill"), took, 3 * LEASE);
         assert!(second > first, "{mode}: {second} after {first}");
         assert!(took > LEASE, "{mode}: {took:?}: the lease was running");
         peers[2].say("unlock");
@@ -356,7 +356,7 @@ fn pause_holder(mode: &str) {
     let stopped = Instant::now();
     peers[1].signal("STOP");
     let (second, took) = wait_grant(&mut peers[2], stopped);
-    println!("the next grant came {took:?} after the holder was stopped");
+    assert_within(&format!("{mode}: the grant after the stop"), took, 4 * LEASE);
     assert!(second > first);
     assert!(took > LEASE, "{took:?}: the lease was running");
     peers[1].drain();

@@ -38,9 +38,10 @@ async fn detached_lock_is_renewed_broken_and_released() {
 
 #[tokio::test]
 async fn locks_share_a_connection_without_messages() {
-    let group = Group::joined(1, "");
+    let group = Group::joined(1, "--lease 1h");
     let (address, mut connections) = proxy(group.address(0)).await.unwrap();
-    let client = Client::connect_to(&address).await.unwrap();
+    // Without a timeout, the client replaces a connection on which an answer takes more than 5 s.
+    let client = Client::connect_to(&address).await.unwrap().with_timeout(secs(60));
     client.lock("first").await.unwrap().release().await.unwrap();
 
     let locks = (0..100).map(|number| client.lock(&number.to_string()).into_future());

@@ -1,8 +1,8 @@
 //! Agents on the loopback interface, and the client commands that use them.
 
 use super::{
-    Dir, Ended, PROGRAM, Process, all_join, common_view, end_all, free_ports, kill_all, retry,
-    wait_until, web,
+    Dir, Ended, PROGRAM, Process, all_join, assert_contains, common_view, end_all, free_ports,
+    kill_all, ms, retry, wait_until, web,
 };
 use serde_json::Value;
 use std::{
@@ -10,6 +10,7 @@ use std::{
     ops::{Index, IndexMut},
     path::PathBuf,
     process::Command,
+    time::Instant,
 };
 
 /// Agents with JSON output. The agent at index 0 is named `web1`, and so on. In the flags of an
@@ -175,12 +176,21 @@ impl Group {
         wait_until(text, || self.run(index, line).stdout.contains(text));
     }
 
-    /// Repeats a client command, which must exit with `code`, until its errors contain this text.
-    /// On a busy machine, the holder of a lock can answer too late to be named.
+    /// Runs a client command whose report needs the answers of other agents, such as the holder of a lock. It must exit
+    /// with `code`, and its errors must contain this text.
+    ///
+    /// An agent does without an answer after half a second. Only a command that has taken so long is repeated.
     #[track_caller]
     pub(crate) fn wait_report(&self, index: usize, line: &str, code: i32, text: &str) -> String {
-        let errors = || self.run(index, line).reports(code, "").stderr;
-        retry(text, || Some(errors()).filter(|errors| errors.contains(text)))
+        retry(text, || {
+            let since = Instant::now();
+            let errors = self.run(index, line).reports(code, "").stderr;
+
+            if since.elapsed() < ms(500) {
+                assert_contains(&errors, text);
+            }
+            errors.contains(text).then_some(errors)
+        })
     }
 
     /// Repeats a client command until it succeeds, and returns its output.

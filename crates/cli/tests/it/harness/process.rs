@@ -266,14 +266,14 @@ impl Process {
         self.status(field).parse().unwrap()
     }
 
-    /// How long the threads of the process have waited for a core, or zero if the kernel does not say.
-    pub(crate) fn time_without_core(&self) -> Duration {
-        let waited = |thread: fs::DirEntry| {
+    /// How long the threads of the process have run on a core, or zero if the kernel does not say.
+    pub(crate) fn processor_time(&self) -> Duration {
+        let ran = |thread: fs::DirEntry| {
             let times = fs::read_to_string(thread.path().join("schedstat")).ok()?;
-            times.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
+            times.split(' ').next()?.parse().ok().map(Duration::from_nanos)
         };
         let threads = fs::read_dir(format!("/proc/{}/task", self.id())).unwrap();
-        threads.flatten().filter_map(waited).sum()
+        threads.flatten().filter_map(ran).sum()
     }
 
     /// Waits until the process handles SIGINT and SIGTERM. Before that, they would kill it.

@@ -47,7 +47,7 @@ fn removed_value_stays_removed_when_an_old_machine_returns() {
     group.stop();
     (0..3).for_each(|index| _ = group.start(index, DATA));
     for index in 0..3 {
-        group.wait_report(index, "get flag --timeout 1m", 5, "no value");
+        group.run(index, "get flag --timeout 1m").reports(5, "no value");
     }
     group.run(2, "get").reports(5, "no value on a topic that matches");
 }

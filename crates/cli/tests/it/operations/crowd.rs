@@ -4,15 +4,16 @@ use super::allow_files;
 use crate::harness::{
     Group, Process, SOON,
     calls::{Calls, Client, connect},
-    setting,
+    most_rounds, setting,
 };
 use futures_util::{StreamExt, stream};
 use std::{
     collections::VecDeque,
+    ops::Range,
     sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
-use tokio::{sync::OnceCell, time::timeout};
+use tokio::{runtime::Builder, sync::OnceCell, time::timeout};
 
 /// The default number of clients.
 const CROWD: usize = 1000;
@@ -34,12 +35,15 @@ const AT_ONCE: usize = 32;
 /// File descriptors that this process and the agent need besides those for clients.
 const OTHER_FILES: usize = 200;
 
+/// The holder and the waiters of each lock.
+type Queues = Vec<VecDeque<Client>>;
+
 /// Releases one lock after the other and measures the time until the next client has it. Returns
 /// the time without other load.
-async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
+async fn hand_over(locks: &mut Queues, turns: Range<usize>) -> Duration {
     let count = locks.len();
     let mut took = Vec::new();
-    for turn in 0..TURNS {
+    for turn in turns {
         let lock = turn % count;
         let mut first = locks[lock].pop_front().unwrap();
         first.granted().await;
@@ -76,59 +80,45 @@ fn agent() -> (Group, u16) {
     (group, port)
 }
 
-/// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the
-/// time of a hand-over.
-async fn measure(
-    agent: &Process,
-    crowd: usize,
-    calls: impl AsyncFn() -> Calls,
-) -> (usize, Duration) {
-    let before = agent.memory("VmRSS");
-    let mut locks: Vec<VecDeque<Client>> = (0..crowd / QUEUE).map(|_| VecDeque::new()).collect();
+/// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the clients.
+async fn enqueue(agent: &Process, crowd: usize, calls: impl AsyncFn() -> Calls) -> (usize, Queues) {
+    // This leaves out the agent's code, of which the kernel pages in a varying amount.
+    let memory = || agent.memory("RssAnon");
+    let before = memory();
+
+    let mut locks: Queues = (0..crowd / QUEUE).map(|_| VecDeque::new()).collect();
     for _ in 0..QUEUE {
         let clients =
             (0..locks.len()).map(async |lock| Client::new(calls().await, &name(lock)).await);
         let clients: Vec<Client> = stream::iter(clients).buffered(AT_ONCE).collect().await;
         locks.iter_mut().zip(clients).for_each(|(queue, client)| queue.push_back(client));
     }
-    let each = 1024 * (agent.memory("VmRSS") - before) / crowd;
-    (each, hand_over(&mut locks).await)
+    (1024 * (memory() - before) / crowd, locks)
 }
 
-#[tokio::test]
-async fn one_agent_serves_many_waiters() {
+#[test]
+fn one_agent_serves_many_waiters() {
     let crowd = setting("CROWD", CROWD);
     let files = crowd + OTHER_FILES;
     assert!(allow_files(files) >= files, "this needs {files} open files");
 
-    // The load of the machine may change between the two measurements. It also decides how much of the agent's code is
-    // paged in meanwhile, which adds up to 400 bytes per connection. So the best round counts.
-    let deadline = Instant::now() + SOON;
-    loop {
-        let ([alone, crowded], each) = hand_over_alone_and_crowded(crowd).await;
-        if crowded < 5 * alone && each <= CONNECTION_BYTES {
-            break;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "{crowded:?} with many clients, {alone:?} with two, {each} bytes for each connection"
-        );
-    }
-}
-
-/// Returns the time of a hand-over at a new agent with two clients, and with this many. Also returns the bytes per connection.
-async fn hand_over_alone_and_crowded(crowd: usize) -> ([Duration; 2], usize) {
-    let (group, port) = agent();
-    let mut locks = [VecDeque::new()];
-    for _ in 0..2 {
-        locks[0].push_back(Client::new(connect(port).await, &name(0)).await);
-    }
-    let alone = hand_over(&mut locks).await;
-    drop(locks);
-
-    let (each, crowded) = measure(&group[0], crowd, async || connect(port).await).await;
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let [(idle, idle_port), (busy, busy_port)] = [agent(), agent()];
+    let (_, mut few) =
+        runtime.block_on(enqueue(&idle[0], QUEUE, async || connect(idle_port).await));
+    let (each, mut many) =
+        runtime.block_on(enqueue(&busy[0], crowd, async || connect(busy_port).await));
     println!("{each} bytes for each connection");
-    ([alone, crowded], each)
+    assert!(each <= CONNECTION_BYTES, "{each} bytes for each connection");
+
+    // The agents take turns, because the load of the machine changes.
+    let mut turns = 0..0;
+    most_rounds("a hand-over that the crowd hardly slows down", || {
+        turns = turns.end..turns.end + TURNS / 10;
+        let alone = runtime.block_on(hand_over(&mut few, turns.clone()));
+        let crowded = runtime.block_on(hand_over(&mut many, turns.clone()));
+        crowded < 5 * alone
+    });
 }
 
 /// As in a program that embeds a client: all of its calls share a connection.
@@ -143,7 +133,8 @@ async fn few_programs_wait_for_many_locks() {
         let program = &programs[clients.fetch_add(1, Ordering::Relaxed) / CLIENTS_PER_PROGRAM];
         program.get_or_init(|| connect(port)).await.clone()
     };
-    let (each, _) = measure(&group[0], crowd, calls).await;
+    let (each, mut locks) = enqueue(&group[0], crowd, calls).await;
+    hand_over(&mut locks, 0..TURNS).await;
     println!("{each} bytes for each of {crowd} calls");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }
@@ -152,8 +143,9 @@ async fn few_programs_wait_for_many_locks() {
 async fn one_connection_waits_for_many_locks() {
     let (group, port) = agent();
     let calls = connect(port).await;
-    let measured = measure(&group[0], CALLS, async || calls.clone());
-    let (each, _) = timeout(SOON, measured).await.expect("each call gets through");
+    let measured = enqueue(&group[0], CALLS, async || calls.clone());
+    let (each, mut locks) = timeout(SOON, measured).await.expect("each call gets through");
+    timeout(SOON, hand_over(&mut locks, 0..TURNS)).await.expect("each release gets through");
     println!("{each} bytes for each call");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }

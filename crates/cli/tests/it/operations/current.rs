@@ -1,6 +1,6 @@
 //! An agent says when its answers may be old, and confirms only what lasts.
 
-use crate::harness::{Group, is_available, secs, web};
+use crate::harness::{Group, is_available, secs, wait_until, web};
 use std::{fs, time::Instant};
 
 const DISK: &str = "--data-dir $NAME";
@@ -61,9 +61,11 @@ fn reads_warn_without_a_majority() {
     let mut group = Group::listed(3, DISK);
     group.ok(0, "publish config --retain one");
     group.kill(&[1, 2]);
-    group.wait_report(0, "get config", 0, "cannot reach a majority");
+    wait_until("the loss of the majority", || {
+        group.get(0, "/readyz").contains("cannot reach a majority")
+    });
 
-    for line in ["subscribe config --once", "subscribe other --once"] {
+    for line in ["get config", "subscribe config --once", "subscribe other --once"] {
         group.run(0, line).reports(0, "cannot reach a majority");
     }
 }

@@ -18,9 +18,9 @@ fn waits_and_refusals_name_the_holder() {
     group.wait_output(0, "locks", "1 waiting");
     for flag in ["--try", "--timeout=0", "--timeout=100ms"] {
         let line = format!("lock x {flag} -- true");
-        wait_until("the holder and the waiter", || {
-            group.wait_report(0, &line, 75, "held by web2 for ").contains("; 1 other client waits")
-        });
+        for part in ["held by web2 for ", "; 1 other client waits"] {
+            group.wait_report(0, &line, 75, part);
+        }
     }
     let _terminal = has_terminal().then(|| {
         let line = format!("lock x --agent {} -- true", group.address(1));
@@ -29,7 +29,7 @@ fn waits_and_refusals_name_the_holder() {
         terminal
     });
     let nested = format!("lock y -- '{PROGRAM}' lock z -- '{PROGRAM}' lock y --try -- true");
-    group.wait_report(0, &nested, 75, "the command that started this one holds");
+    group.run(0, &nested).reports(75, "the command that started this one holds");
     holder.release();
     waiter.expect_exit(0);
 }

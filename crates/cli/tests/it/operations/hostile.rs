@@ -1,7 +1,7 @@
 //! A client without access can waste a little of an agent's time and do nothing else.
 
 use super::allow_files;
-use crate::harness::{Group, Process, best_round, secs};
+use crate::harness::{Group, Process, assert_within, secs};
 use std::{
     io::{Read, Write},
     net::{Ipv4Addr, TcpStream},
@@ -67,10 +67,9 @@ fn unknown_clients_do_no_harm() {
     println!("a lock among {} malformed connections: {:?}", malformed.len(), lock(&group));
 
     let idle = allow_files(IDLE + OTHER_FILES).saturating_sub(OTHER_FILES).min(IDLE);
-    best_round(&format!("a lock among {idle} silent connections"), PROMPT, || {
-        let _idle: Vec<TcpStream> = (0..idle).map(|_| connect(port, b"")).collect();
-        lock(&group)
-    });
+    let silent: Vec<TcpStream> = (0..idle).map(|_| connect(port, b"")).collect();
+    assert_within(&format!("a lock among {idle} silent connections"), lock(&group), PROMPT);
+    drop(silent);
     drop(malformed);
     // Refused connections appear in the metrics.
     let metrics = group.get(0, "/metrics");
@@ -88,7 +87,7 @@ fn unknown_clients_do_no_harm() {
     for _ in 0..MESSAGES {
         group.ok(1, &send);
     }
-    best_round("a lock among stalled readers", PROMPT, || lock(&group));
+    assert_within("a lock among stalled readers", lock(&group), PROMPT);
 
     let peak = group[0].memory("VmHWM") / 1000;
     println!("{before} MB before, {peak} MB at the peak");

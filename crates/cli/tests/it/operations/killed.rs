@@ -3,36 +3,41 @@
 use crate::harness::{
     Group, PROGRAM, SOON,
     calls::{Client, connect},
-    is_alive, is_available, ms, signal, wait_until,
+    is_alive, is_available, most_rounds, ms, signal, wait_until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::time::{Duration, Instant};
-use tokio::time::timeout;
+use tokio::{runtime::Builder, time::timeout};
 
-/// The time limit from the death of a client to the next grant.
-const PROMPT: Duration = ms(20);
-/// The least number of rounds. The best one counts, because other load only adds to the time.
-const ROUNDS: usize = 20;
+/// The time limit from the death of a client to the next grant, on a busy machine.
+const PROMPT: Duration = ms(500);
+/// The same for a round that no other process delays.
+const UNDISTURBED: Duration = ms(20);
 
-#[tokio::test]
-async fn killed_client_frees_its_lock() {
+#[test]
+fn killed_client_frees_its_lock() {
     let mut group = Group::joined(2, "");
-    let calls = connect(group.ports[1]).await;
-    let (mut best, mut rounds, deadline) = (Duration::MAX, 0, Instant::now() + SOON);
-    while rounds < ROUNDS || best > PROMPT && Instant::now() < deadline {
-        rounds += 1;
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let calls = runtime.block_on(connect(group.ports[1]));
+    let kill_holder = async || {
         let mut holder = group.spawn(0, "lock nightly -- sh -c echo $$; exec sleep 1000");
         let command = holder.line();
         let mut next = Client::new(calls.clone(), "nightly").await;
+
         let since = Instant::now();
         kill_process(Pid::from_raw(holder.id().cast_signed()).unwrap(), Signal::KILL).unwrap();
         timeout(SOON, next.granted()).await.expect("the lock becomes free");
-        best = best.min(since.elapsed());
+        let took = since.elapsed();
+
+        println!("{took:?} from the death of a client to the next grant");
         assert!(!is_alive(&command), "the command runs without the lock");
         next.release().await;
-    }
-    println!("{best:?} from the death of a client to the next grant");
-    assert!(best <= PROMPT, "{best:?}");
+        took
+    };
+
+    most_rounds("a prompt grant", || runtime.block_on(kill_holder()) < PROMPT);
+    // A short pause in every round would stay below that limit.
+    wait_until("a grant without any pause", || runtime.block_on(kill_holder()) < UNDISTURBED);
     group.stop();
 }
 

@@ -1,12 +1,12 @@
 //! Agents with a key on several machines, which are network namespaces.
 
 use crate::harness::{
-    Process, SOON, best_round, end_all, is_available,
+    Process, SOON, assert_within, end_all, is_available,
     machines::{Machines, address},
-    secs, wait_until,
+    most_rounds, secs, wait_until,
 };
 use serde_json::Value;
-use std::time::Instant;
+use std::{mem, time::Instant};
 
 const KEY: &str = "--group-key group.key";
 /// The flags of an agent that joins the first machine.
@@ -99,7 +99,11 @@ except OSError: pass";
 for one in all: one.send(b\"G\")
 while len(all) > 64: all.remove(select.select(all, [], [])[0][0])";
     // On a busy machine, the first connections may expire before the last ones arrive.
-    assert!((0..10).any(|_| refused_after("crowded", many) != "0"));
+    let mut count = String::from("0");
+    most_rounds("a refusal of the oldest connections", || {
+        let before = mem::replace(&mut count, refused_after("crowded", many));
+        count != before
+    });
     let leave = "import grpc
 channel = grpc.insecure_channel(\"10.0.0.4:7464\")
 try: print(channel.unary_unary(\"/roundelay.client.v1.Agent/Leave\")(b\"\", timeout=20))
@@ -128,11 +132,9 @@ fn isolated_machine_explains_its_wait() {
     agents[2].find_quorum("lost");
     let reason = "cannot acquire the lock nightly: the agent cannot reach a majority";
     // It waits 2 s for a quorum, and not 12 s as for a lock in an unknown state.
-    best_round("the refusal", secs(10), || {
-        let since = Instant::now();
-        machines.run(3, "lock nightly --try -- true").reports(3, reason);
-        since.elapsed()
-    });
+    let since = Instant::now();
+    machines.run(3, "lock nightly --try -- true").reports(3, reason);
+    assert_within("the refusal", since.elapsed(), secs(10));
 
     agents[2].kill();
     machines.set_link(3, "up");

@@ -1,9 +1,9 @@
-//! A restarted agent is ready quickly.
+//! An agent computes little before it is ready. The script `promptness` checks that it waits for nothing.
 
-use crate::harness::{Group, best_round, ms};
-use std::time::{Duration, Instant};
+use crate::harness::{Group, assert_within, ms};
+use std::time::Duration;
 
-/// The time limit for an unoptimized build on a slow disk. A release build takes less than 100 ms.
+/// The limit of the processor time in an unoptimized build. A release build is ready in less than 100 ms.
 const PROMPT: Duration = ms(300);
 
 #[test]
@@ -11,13 +11,8 @@ fn agent_is_ready_quickly() {
     let mut group = Group::new(1);
     group.dir.run("key generate").ok();
     for flags in ["", "--data-dir web1", "--group-key group.key"] {
-        best_round(&format!("a start with {flags:?}"), PROMPT, || {
-            let since = Instant::now();
-            group.start(0, flags).wait_for("ready");
-            // A start is long enough for other load to delay every round.
-            let took = since.elapsed().saturating_sub(group[0].time_without_core());
-            group.kill(&[0]);
-            took
-        });
+        group.start(0, flags).wait_for("ready");
+        assert_within(&format!("a start with {flags:?}"), group[0].processor_time(), PROMPT);
+        group.kill(&[0]);
     }
 }

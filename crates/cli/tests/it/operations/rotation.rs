@@ -1,28 +1,21 @@
-//! Changes the key of a running group as described in SECURITY.md.
+//! Agents whose keys change or differ. The script `rotation` has all steps of SECURITY.md.
 
-use crate::harness::{Group, assert_contains, end_all, ms};
-use std::{thread, time::Duration};
+use crate::harness::{Group, assert_contains};
 
-/// Agents read the key file every ten seconds.
-const RELOAD: Duration = ms(10_500);
 const FLAGS: &str = "--data-dir $NAME --group-key group.key";
 
 #[test]
-fn key_rotation_interrupts_nobody() {
+fn running_agent_follows_its_key_file() {
     let mut group = Group::new(2);
-    group.dir.run("key generate old.key").ok();
+    group.dir.run("key generate group.key").ok();
     group.dir.run("key generate new.key").ok();
-    group.dir.shell("cp old.key group.key");
-    (0..2).for_each(|index| group.join(index, FLAGS));
-    for (index, keys) in [(0, "old.key new.key"), (1, "new.key old.key"), (0, "new.key")] {
-        group.dir.shell(&format!("umask 077; cat {keys} >next.key && mv next.key group.key"));
-        thread::sleep(RELOAD);
-        // Links are reestablished with the new key.
-        end_all([&mut group[index]], "TERM");
-        group.join(index, FLAGS);
-        (0..2).for_each(|index| drop(group.ok(index, "lock nightly -- true")));
-    }
-    // An agent with only the old key can no longer join.
+    group.join(0, FLAGS);
+
+    // The second agent never has the old key, so it joins only after the first has read the file again.
+    group.dir.shell("cp group.key old.key && mv new.key group.key");
+    group.join(1, FLAGS);
+    group.ok(1, "lock nightly -- true");
+
     let late = group.agent_line(2, &format!("--group-key old.key --join {}", group.address(0)));
     group.dir.start(&late).wait_text("it has a different key or authority than this node");
     group.stop();

@@ -2,11 +2,8 @@
 
 mod grace;
 
-use crate::harness::{Group, best_round, is_alive, ms, secs, signal, wait_until};
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use crate::harness::{Group, assert_within, is_alive, ms, secs, signal, wait_until};
+use std::{thread, time::Instant};
 
 #[test]
 fn stopped_command_ends_with_its_lock() {
@@ -32,11 +29,6 @@ fn stopped_command_ends_with_its_lock() {
 /// New clients give up a frozen agent. One that has been waiting allows it the time of a restart.
 #[test]
 fn stopped_agent_is_reported() {
-    best_round("the exit of all new clients", secs(20), call_stopped_agent);
-}
-
-/// Returns the time until the last new client has given up.
-fn call_stopped_agent() -> Duration {
     let group = Group::joined(2, "");
     let _holder = group.hold(0, "nightly");
     let mut waiter = group.enqueue(0, 1, "nightly -- true");
@@ -54,8 +46,8 @@ fn call_stopped_agent() -> Duration {
         let ended = client.finish().reports(3, "does not respond");
         assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
     }
+    assert_within("the exit of all new clients", since.elapsed(), secs(20));
     assert!(waiter.is_running());
-    since.elapsed()
 }
 
 #[test]

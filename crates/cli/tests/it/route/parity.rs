@@ -1,7 +1,7 @@
 //! The same commands have the same results on a member and on an observer.
 
 use super::{DATA, wait_through};
-use crate::harness::{Group, best_round, secs, wait_until, web};
+use crate::harness::{Group, assert_within, secs, wait_until, web};
 use std::time::Instant;
 
 const MEMBER: usize = 0;
@@ -81,11 +81,9 @@ fn results_are_the_same_without_a_majority() {
         assert!(ready.status == 503 && ready.text().contains("cannot reach a majority"));
     }
 
-    best_round("the end of --timeout", secs(8), || {
-        let started = Instant::now();
-        on_both(&group, "lock free --timeout 1s -- true", 3, "cannot reach a majority");
-        started.elapsed()
-    });
+    let started = Instant::now();
+    on_both(&group, "lock free --timeout 1s -- true", 3, "cannot reach a majority");
+    assert_within("the end of --timeout", started.elapsed(), secs(8));
     on_both(&group, "lock free --try -- true", 3, "cannot reach a majority");
     on_both(&group, &format!("lock taken --renew {}", id.trim()), 3, "cannot reach a majority");
 

@@ -50,6 +50,30 @@ fn leaving_member_waits_for_the_client_of_an_observer() {
     expect_cleanup(&group, holder);
 }
 
+/// This lease leaves the command 1.6 s after SIGTERM.
+#[test]
+fn command_has_time_to_end_if_its_agent_freezes() {
+    let group = Group::joined(1, "--lease 10s");
+    group.ok(0, "holds off");
+    let holder = slow_to_end(&group, 0, "", 0.2);
+
+    let since = Instant::now();
+    group[0].signal("STOP");
+    expect_cleanup(&group, holder);
+    assert!(since.elapsed() > secs(3), "the command has ended long before its lease");
+}
+
+/// SIGTERM comes at once, so the command has more than the usual 1.6 s.
+#[test]
+fn command_has_the_rest_of_its_lease_if_its_agent_dies() {
+    let mut group = Group::joined(1, "--lease 10s");
+    group.ok(0, "holds off");
+    let holder = slow_to_end(&group, 0, "", 2.5);
+
+    group.kill(&[0]);
+    expect_cleanup(&group, holder);
+}
+
 /// Without `--grace`, this lease leaves the command 1.6 s.
 #[test]
 fn grace_period_ends_before_the_lease_without_a_majority() {
