@@ -70,8 +70,10 @@ PACKAGES = [
         "crates/runtime",
         {"core": "roundelay_core", "roundelay": "roundelay"},
         imports="use roundelay::core;\n\n",
-        # Releases up to 0.1.3 have promised all of their hidden items.
-        hidden_api=frozenset({"Life", "file", "holds_where", "next_job_change", "os", "wait_any_hold"}),
+        # Releases up to 0.1.3 have promised all of their hidden items, and 0.1.4 its re-exported ones.
+        hidden_api=frozenset(
+            {"LEAVE_PATIENCE", "Life", "file", "holds_where", "next_job_change", "os", "wait_any_hold"}
+        ),
     ),
     Package(
         "crates/client",
@@ -288,13 +290,14 @@ def check_fields(scope: Scope, path: str, item: Json, kind: Json | str) -> Itera
         values = f" {{ {', '.join(fields)} }}" if named else f"({', '.join(fields)})"
         yield f"let _ = |{arguments}| -> It {{ {path}{values} }};"
         return
-    for name, each in fields.items():
+    for name in (it["name"] for it in items if scope.crate.is_released(it)):
+        each = fields[name]
         yield f"let _ = |it: &mut It, new: {each}| if let {path} {{ {name}: old, .. }} = it {{ *old = new }};"
 
 
 def check_variants(scope: Scope, item: Json) -> Iterator[str]:
     variants = [scope.crate.item(number) for number in item["inner"]["enum"]["variants"]]
-    for each in variants:
+    for each in filter(scope.crate.is_released, variants):
         yield from check_fields(scope, f"It::{each['name']}", each, each["inner"]["variant"]["kind"])
     if is_exhaustive(item):
         patterns = " | ".join(f"It::{each['name']} {{ .. }}" for each in variants)
@@ -435,6 +438,10 @@ def check_package(home: Path, package: Package) -> Iterator[str]:
 
     for definition, path in sorted(paths.items(), key=lambda entry: entry[1]):
         crate, item = items[definition]
+        # A visible `pub use` can lead to a hidden item.
+        if not crate.is_released(item):
+            continue
+
         aliases = sorted(exports[definition] - {path})
         yield ""
         yield from check_item(Scope(crate, paths), path, aliases, item)
