@@ -2,7 +2,11 @@
 
 use super::*;
 use crate::storage::checksum::unseal;
-use roundelay_core::holds::{Hold, HoldId, Save};
+use roundelay_core::{
+    holds::{Hold, HoldId, Save},
+    roles,
+    view::Ballot,
+};
 
 const VIEW: u64 = 5;
 
@@ -117,6 +121,28 @@ fn format_is_raised_only_while_there_are_holds() {
     storage.change(VIEW, &[], &[2]);
     assert_eq!(storage.format(), 2);
     assert_eq!(storage.load().unwrap().unwrap().ceiling, 9);
+}
+
+/// Versions without witnesses read the formats up to 3, and could split the group with this record (W6).
+#[test]
+fn format_for_a_witness_stays_with_and_without_holds() {
+    // After the promise of an automatic node, the next view may have a witness.
+    let mut record = record_of(VIEW);
+    record.lives[0] = roles::automatic(record.lives[0], roles::Storage::DataDir);
+    record.promised = Some(Ballot { round: 1, by: 0 });
+
+    let storage = in_view();
+    storage.save(&record).unwrap();
+    assert_eq!(storage.format(), 4);
+
+    storage.change(VIEW, &[1], &[]);
+    assert_eq!(storage.format(), 4);
+
+    storage.change(VIEW, &[], &[1]);
+    assert_eq!(storage.format(), 4);
+
+    storage.save(&record_of(VIEW + 1)).unwrap();
+    assert_eq!(storage.format(), 2);
 }
 
 #[test]
