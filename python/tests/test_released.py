@@ -1,4 +1,4 @@
-"""Programs for a released client work with this one, and each released client works with this agent."""
+"""This client keeps the names and signatures of each released one, and reads its saved progress."""
 
 import builtins
 import dataclasses
@@ -8,7 +8,6 @@ import inspect
 import re
 import sys
 import tomllib
-import warnings
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -17,7 +16,7 @@ from types import FunctionType, ModuleType
 import pytest
 
 import roundelay
-from processes import PROGRAM, ROOT, Agent, reserved, run
+from processes import ROOT, Agent, reserved, run
 
 HOME = ROOT / "crates/cli/tests/released"
 
@@ -174,32 +173,16 @@ def test_breaking_changes_are_found(tmp_path: Path) -> None:
     }
 
 
-@pytest.mark.parametrize("commit", releases_with("journals"))
-def test_subscriber_continues_after_its_journal(commit: str, tmp_path: Path) -> None:
-    home = unpack(commit, "journals", tmp_path / "sample")
-    unread = tomllib.loads((HOME / commit / "journals.toml").read_text())["unread"]
+def test_subscriber_continues_after_its_journal(tmp_path: Path) -> None:
+    def check(commit: str) -> None:
+        home = unpack(commit, "journals", tmp_path / commit)
+        unread = tomllib.loads((HOME / commit / "journals.toml").read_text())["unread"]
 
-    with reserved(1) as (address,), Agent("web1", address, f"--data-dir={home}/web1"):
-        options = {"name": "reload", "state_dir": home / "state", "once": True, "agent": address}
-        with roundelay.subscribe("config/*", **options) as values:
-            assert [value.topic for value in values] == [unread]
+        with reserved(1) as (address,), Agent("web1", address, f"--data-dir={home}/web1"):
+            options = {"name": "reload", "state_dir": home / "state", "once": True, "agent": address}
+            with roundelay.subscribe("config/*", **options) as values:
+                assert [value.topic for value in values] == [unread], commit
 
-
-def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> None:
-    releases = [unpack(commit, "python", tmp_path / commit) for commit in releases_with("python")]
-
-    def run_tests(release: Path) -> None:
-        # The settings of the release put its own client first on the path.
-        tests = ["tests/test_lock.py", "tests/test_messages.py"]
-        output = run(sys.executable, "-m", "pytest", "--quiet", *tests, cwd=release, PROGRAM=str(PROGRAM))
-        assert "skipped" not in output
-
-    # The tests mostly wait, and the system assigns their ports.
-    with ThreadPoolExecutor(4) as pool:
-        runs = {release: pool.submit(run_tests, release) for release in releases}
-
-    # Released tests may assume a fast machine, so a failure counts only if it recurs without the others.
-    for release, each in runs.items():
-        if error := each.exception():
-            warnings.warn(f"the tests of {release.name} had to be repeated: {error}", stacklevel=1)
-            run_tests(release)
+    # Each agent waits for seconds after its restart.
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(check, releases_with("journals")))

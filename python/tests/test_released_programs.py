@@ -1,4 +1,4 @@
-"""The tests of each release pass with this client and this agent, if they use only the public interface."""
+"""The tests of each release pass with this agent, both with their own client and with this one."""
 
 import ast
 import os
@@ -9,11 +9,11 @@ import sys
 import tomllib
 import warnings
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from itertools import groupby
+from itertools import groupby, product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from xml.etree import ElementTree
@@ -30,6 +30,12 @@ DIFFERENCES = Path(__file__).with_name("released_differences.toml")
 PARALLEL = 6
 #: The number of tests in each process. They share its start and its agents.
 BATCH = 10
+#: Released tests may assume a fast machine, and nobody can change them. So a test with an unexpected result
+#: gets this many further runs by itself, and one of them may be unexpected, too.
+REPEATS = 9
+
+#: The tests that each released client runs with this agent.
+BASIC_TESTS = ["test_lock.py", "test_messages.py"]
 
 #: Code that rules a test out. The patterns also match in the scripts that a test starts.
 PRIVATE = re.compile(
@@ -178,12 +184,12 @@ def install(commit: str, home: Path, client: Path) -> Suite:
     return suite
 
 
-def run_tests(home: Path, tests: list[str]) -> dict[str, str | None]:
+def run_tests(home: Path, tests: list[str], marks: str = "not slow") -> dict[str, str | None]:
     """Runs tests of one release, named `COMMIT/FILE::TEST`. Returns the error of each case, or None."""
     commit = tests[0].partition("/")[0]
 
     # Some tests catch every exception, so the timeout of pytest cannot end them.
-    command = ["timeout", "600", sys.executable, "-m", "pytest", "-m", "not slow", "--verbose", "--tb=short"]
+    command = ["timeout", "600", sys.executable, "-m", "pytest", "-m", marks, "--verbose", "--tb=short"]
     command += [test.removeprefix(f"{commit}/") for test in tests]
 
     # A test that names no agent must not reach the developer's own.
@@ -221,8 +227,30 @@ def surprise(error: str | None, listed: str | None) -> str | None:
     return None if listed in error else f"fails without the listed error {listed!r}\n{error}"
 
 
-def repeat(home: Path, test: str, listed: str | None) -> str | None:
-    return surprise(run_tests(home, [test])[test], listed)
+def recurring(attempt: Callable[[], str | None]) -> str | None:
+    """Returns the second problem in `REPEATS` attempts. Stops as soon as the result is certain."""
+    passes = problems = 0
+    while passes < REPEATS - 1:
+        if problem := attempt():
+            problems += 1
+            if problems > 1:
+                return problem
+        else:
+            passes += 1
+    return None
+
+
+def repeat_suspects(home: Path, errors: dict[str, str | None], known: dict[str, str]) -> None:
+    """Repeats each test with an unexpected result, and fails if that recurs."""
+
+    def repeat(test: str) -> str | None:
+        return surprise(run_tests(home, [test], marks="")[test], known.get(test))
+
+    suspects = [test for test in sorted(errors) if surprise(errors[test], known.get(test))]
+    for test in suspects:
+        if problem := recurring(partial(repeat, test)):
+            pytest.fail(f"{test} {problem}\nAll unexpected results: {suspects}", pytrace=False)
+        warnings.warn(f"{test} had to be repeated; its first error was: {errors[test]}", stacklevel=1)
 
 
 def check(home: Path, tests: list[str], known: dict[str, str]) -> None:
@@ -241,13 +269,31 @@ def check(home: Path, tests: list[str], known: dict[str, str]) -> None:
     absent = known.keys() - errors.keys()
     assert not absent, f"{DIFFERENCES.name} lists tests that do not run"
 
-    # Released tests may assume a fast machine, and nobody can change them. So an unexpected result only
-    # counts if the test has two more when it runs by itself.
-    suspects = [test for test in sorted(errors) if surprise(errors[test], known.get(test))]
-    for test in suspects:
-        if problem := repeat(home, test, known.get(test)) and repeat(home, test, known.get(test)):
-            pytest.fail(f"{test} {problem}\nAll unexpected results: {suspects}", pytrace=False)
-        warnings.warn(f"{test} had to be repeated; its first error was: {errors[test]}", stacklevel=1)
+    repeat_suspects(home, errors, known)
+
+
+@pytest.mark.timeout(1800)
+def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> None:
+    commits = releases_with("python")
+    for commit in commits:
+        (tmp_path / commit).mkdir()
+        unpack(commit, "python", tmp_path / commit / "python")
+
+    def run_release(commit: str) -> dict[str, str | None]:
+        # The settings of the release put its own client first on the path.
+        errors = run_tests(tmp_path, [f"{commit}/{file}" for file in BASIC_TESTS], marks="")
+        assert errors, f"no test of {commit} has run"
+        return errors
+
+    with ThreadPoolExecutor(PARALLEL) as pool:
+        results = list(pool.map(run_release, commits))
+
+    for commit, errors in zip(commits, results, strict=True):
+        if any(errors.values()):
+            # A test that fails only after another one would pass by itself.
+            again = [f"{test}\n{error}" for test, error in run_release(commit).items() if error]
+            assert not again, "\n".join(again)
+            repeat_suspects(tmp_path, errors, {})
 
 
 @pytest.mark.timeout(1800)
@@ -261,8 +307,8 @@ def test_released_tests_pass_with_this_client(tmp_path: Path) -> None:
         assert public, f"no test of {commit} counts as public"
 
         # The oldest release starts first, because two of its tests wait for more than 30 seconds.
-        changed = [name for name, code in public.items() if code not in covered]
-        tests = [f"{commit}/{name}" for name in (*changed, PROBE_TEST)] + tests
+        if changed := [name for name, code in public.items() if code not in covered]:
+            tests = [f"{commit}/{name}" for name in (*changed, PROBE_TEST)] + tests
         covered.update(public.values())
 
     differences = tomllib.loads(DIFFERENCES.read_text()).get("difference", [])
@@ -279,6 +325,14 @@ def test_break_in_the_client_is_found(tmp_path: Path) -> None:
     test = "05075c56/test_calls.py::test_request_without_an_agent_is_not_sent[None]"
     with pytest.raises(pytest.fail.Exception, match=r"(?s)repair the client.*no attribute 'jobs'"):
         check(tmp_path, [test], {})
+
+
+def test_fault_in_half_of_all_runs_is_reported() -> None:
+    histories = list(product([None, "fails"], repeat=REPEATS))
+    excused = [each for each in histories if not recurring(partial(next, iter(each)))]
+
+    assert excused == [each for each in histories if each.count("fails") <= 1]
+    assert len(excused) / len(histories) < 0.02
 
 
 def test_listed_test_has_to_fail_with_its_error() -> None:
