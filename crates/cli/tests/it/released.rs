@@ -3,6 +3,7 @@
 //! Each directory in `tests/released` is named after a released commit. `commits.txt` lists them, the newest last.
 //! `make released COMMIT=...` adds one.
 
+mod absent;
 mod commands;
 mod events;
 mod fleet;
@@ -20,6 +21,7 @@ mod proto;
 mod samples;
 mod shape;
 mod trio;
+mod witness;
 
 use crate::harness::{PROGRAM, skip};
 use std::{
@@ -27,18 +29,52 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The releases without holds, values, ids, schedules or fleets: 0.1.0 and 0.1.1.
+const WITHOUT_HOLDS: [&str; 2] = ["5321107", "251e7268"];
+/// The releases up to 0.1.4.
+const WITHOUT_WITNESSES: [&str; 5] = ["5321107", "251e7268", "2ca6885d", "05075c56", "c76209a8"];
+
 /// The programs that agents are upgraded from: that of the newest release, or those of the commits in `BEFORE`.
 pub(crate) fn programs() -> Vec<String> {
-    match env::var("BEFORE") {
-        Ok(chosen) if !chosen.trim().is_empty() => built(chosen.split_whitespace()),
-        _ => built(commits().last().map(String::as_str)),
-    }
+    programs_except(&[])
 }
 
-/// The programs of 0.1.0 and 0.1.1, which have no holds, values, ids, schedules or fleets. `make ci-full` selects
-/// their tests by the name `older_release`.
+/// Those of the [`programs`] that have holds and values.
+pub(crate) fn programs_with_holds() -> Vec<String> {
+    programs_except(&WITHOUT_HOLDS)
+}
+
+/// Those of the [`programs`] that know witnesses.
+pub(crate) fn programs_with_witnesses() -> Vec<String> {
+    programs_except(&WITHOUT_WITNESSES)
+}
+
+/// The programs of 0.1.0 and 0.1.1. `make test-older` selects their tests by the name `older_release`.
 pub(crate) fn older_programs() -> Vec<String> {
-    built(["5321107", "251e7268"])
+    required(&WITHOUT_HOLDS)
+}
+
+/// The programs of 0.1.0 to 0.1.4. Their tests have `older_release` in their names, too.
+pub(crate) fn programs_without_witnesses() -> Vec<String> {
+    required(&WITHOUT_WITNESSES)
+}
+
+fn programs_except(too_old: &[&str]) -> Vec<String> {
+    let before = env::var("BEFORE").ok().filter(|chosen| !chosen.trim().is_empty());
+    let before = before.unwrap_or_else(|| commits().pop().unwrap());
+
+    let chosen: Vec<&str> = before.split_whitespace().filter(|it| !too_old.contains(it)).collect();
+    if chosen.is_empty() {
+        skip("each program in BEFORE is too old for this test");
+    }
+    built(chosen)
+}
+
+/// Like [`built`], for a test that runs only on request, and so must not pass without a program.
+fn required(commits: &[&str]) -> Vec<String> {
+    let programs = built(commits.iter().copied());
+    assert!(!programs.is_empty(), "the older programs are missing; run `make test-older`");
+    programs
 }
 
 /// The programs of these commits, as far as `make before` has built them.

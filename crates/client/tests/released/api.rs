@@ -1,4 +1,4 @@
-//! The public API of release c76209a8. `make released` writes this file: do not edit it.
+//! The public API of release 0ab87a9a. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -180,6 +180,7 @@ fn roundelay_client__Message() where roundelay_client::Message: Clone + Eq + Par
     let _ = |it: &mut It, new: std::time::SystemTime| if let roundelay_client::Message { time: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Message { retained: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Message { removed: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let roundelay_client::Message { may_be_old: old, .. } = it { *old = new };
 }
 
 fn roundelay_client__PublishBuilder() where roundelay_client::PublishBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<roundelay_client::Published, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::PublishBuilder as std::future::IntoFuture>::Output> + Send)>>> {

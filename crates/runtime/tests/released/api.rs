@@ -1,4 +1,4 @@
-//! The public API of release c76209a8. `make released` writes this file: do not edit it.
+//! The public API of release 0ab87a9a. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -1242,6 +1242,13 @@ fn core__mutation__RestartMutation() where core::mutation::RestartMutation: Clon
     let _: It = It::GuessesOrder;
     let _: It = It::ForgetsPosition;
     let _: It = It::KeepsOwnOrder;
+    let _: It = It::DecidesWithoutWitness;
+    let _: It = It::LeaseWithoutPeer;
+    let _: It = It::LastMemberForgets;
+    let _: It = It::WitnessSavesNothing;
+    let _: It = It::NewDiskWitnesses;
+    let _: It = It::SecondVoterJoinsLater;
+    let _: It = It::AnswersCutAtOnce;
 }
 
 fn core__node__Command() where core::node::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Command: From<core::node::Command> {
@@ -1455,6 +1462,7 @@ fn core__roles__Command() where core::roles::Command: Clone + Eq + PartialEq + S
     let _ = |a0: bool| -> It { It::AcceptsConnections(a0) };
     let _ = |a0: Vec<core::id::Name>| -> It { It::Expect(a0) };
     let _: It = It::KeepStorage;
+    let _ = |a0: core::id::Name| -> It { It::Retire(a0) };
 }
 
 fn core__roles__Event() where core::roles::Event: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash, core::stack::Event: From<core::roles::Event> {
@@ -1476,6 +1484,7 @@ fn core__roles__Message() where core::roles::Message: Clone + Eq + PartialEq + S
     let _ = |a0: Vec<core::id::InstanceId>| -> It { It::Leaving(a0) };
     let _ = |view: u64, position: u64| -> It { It::Stopping { view, position } };
     let _ = |a0: std::time::Duration| -> It { It::SlowDisk(a0) };
+    let _ = |a0: Vec<core::id::InstanceId>| -> It { It::Retired(a0) };
 }
 
 fn core__roles__Plan() where core::roles::Plan: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -3089,6 +3098,7 @@ fn roundelay__jobs__Running() where roundelay::jobs::Running: Send + Sync + Unpi
     type It = roundelay::jobs::Running;
 }
 fn roundelay__jobs__Running__slot<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Slot> { roundelay::jobs::Running::slot(a0) }
+fn roundelay__jobs__Running__stands_for<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Slot> { roundelay::jobs::Running::stands_for(a0) }
 fn roundelay__jobs__Running__previous<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::jobs::Run> { roundelay::jobs::Running::previous(a0) }
 fn roundelay__jobs__Running__previous_attempt<'this>(a0: &'this roundelay::jobs::Running) -> Option<&'this core::scheduler::Attempt> { roundelay::jobs::Running::previous_attempt(a0) }
 

@@ -3,7 +3,7 @@
 use super::agents;
 use crate::{
     harness::{Ended, Group, PROGRAM, Process, secs},
-    released::programs,
+    released::programs_with_holds,
 };
 use roundelay_client::Client;
 
@@ -96,14 +96,11 @@ fn set_that_has_escaped_its_command_ends_with_the_lock() {
 
 #[test]
 fn values_work_under_a_lock_beside_a_released_member() {
-    for program in programs() {
+    for program in programs_with_holds() {
         let mut group = Group { program: program.into(), ..Group::new(3) };
         group.join(0, "");
         group.program = PROGRAM.into();
-        if group.run(0, "set probe 1 --timeout 30s").code != Some(0) {
-            // The release has no values.
-            continue;
-        }
+        group.ok(0, "set probe 1 --timeout 30s");
         group.join(1, "");
         group.observe(2);
 

@@ -2,7 +2,7 @@
 
 use crate::{
     harness::{Group, PROGRAM, assert_contains},
-    released::programs,
+    released::{programs_with_witnesses, programs_without_witnesses},
 };
 
 const FLAGS: &str = "--data-dir $NAME --durable";
@@ -58,10 +58,29 @@ fn doctor_names_the_member_that_decides_a_tie() {
     group.wait_output(1, "doctor", "Start web1, which decides a tie. Only if");
 }
 
-/// An earlier version would apply the tie rule, and could split the group.
+/// The release reads a record of this version, and the witness votes for a member of that release.
 #[test]
-fn member_beside_a_witness_is_downgraded_only_after_an_orderly_stop() {
-    for released in programs() {
+fn killed_member_continues_with_its_witness_after_a_downgrade() {
+    for released in programs_with_witnesses() {
+        println!("{released}");
+        let mut group = pair_with_witness();
+        group.ok(1, "send second");
+        group.kill(&[0, 1]);
+
+        group.start_listed(2, FLAGS);
+        group.program = released.into();
+        group.start_listed(1, FLAGS);
+        group.wait_ok(1, "send third");
+        group.wait_output(2, "deliveries --from 1 --once", "second");
+    }
+}
+
+/// A version without witnesses would apply the tie rule, and could split the group.
+#[test]
+#[ignore = "needs the programs of 0.1.0 to 0.1.4 (make ci-full)"]
+fn older_release_replaces_a_member_beside_a_witness_only_after_an_orderly_stop() {
+    for released in programs_without_witnesses() {
+        println!("{released}");
         let mut group = pair_with_witness();
         group.kill(&[0]);
         group.program = released.clone().into();

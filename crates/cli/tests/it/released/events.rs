@@ -3,6 +3,7 @@
 use super::{
     shape::Shapes,
     trio::{Kind, Trio, field},
+    witness::pair_with_witness,
 };
 use crate::harness::{Dir, Group, Process, json_lines, retry, wait_until};
 use serde_json::Value;
@@ -13,9 +14,9 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 12] = [
-        ring, gossip, order, agents, jobs, schedules, holds, values, readers, faults, demo,
-        benchmarks,
+    let runs: [fn(&Path) -> Output; 13] = [
+        ring, gossip, order, agents, jobs, schedules, holds, values, readers, faults, witness,
+        demo, benchmarks,
     ];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
@@ -338,6 +339,22 @@ fn faults(program: &Path) -> Output {
     output
 }
 
+/// A group of two with its witness, which then starts alone and cannot vouch for its values.
+fn witness(program: &Path) -> Output {
+    let mut group = pair_with_witness(program);
+    let mut output = vec![wait_as(&group, "absent", "doctor", "absent, so")];
+
+    // The other machines lack the field `witness`, so it would count as optional in the whole list.
+    let members = group.json(0, "members");
+    output.push(("members (entry of a witness)".into(), members["members"][2].clone()));
+
+    group.kill(&[0, 1]);
+    group.start(2, "--data-dir $NAME --durable").wait_for("ready");
+    let mut subscriber = group.spawn(2, "subscribe config --output json");
+    output.push(("subscribe (old)".into(), subscriber.wait_for("rumor")));
+    output
+}
+
 /// The demo and the simulator.
 fn demo(program: &Path) -> Output {
     let lines = [
@@ -357,7 +374,13 @@ fn demo(program: &Path) -> Output {
     }
     tour.signal("TERM");
     tour.exit_code();
-    [output, events("demo", &tour)].concat()
+
+    // The short demo above reports its progress only by chance.
+    let mut long = dir.start_other(program, "demo --for 1h --nodes 2 --output json");
+    let progress = ("demo".into(), long.first("progress"));
+    long.signal("TERM");
+    long.exit_code();
+    [output, events("demo", &tour), vec![progress]].concat()
 }
 
 fn benchmarks(program: &Path) -> Output {

@@ -159,9 +159,18 @@ const COMMANDS: &[&str] = &[
     "publish news late --wait 3 --timeout 100ms --unknown-exit-code 9",
     "publish unknown --remove",
     "sim sweep --seeds 0..1 --keep-going",
+    "set number -5",
+    "send -hello",
+    "lock free --timeout '2 hours' -- true",
+    "lock free --timeout 1,5s -- true",
+    "subscribe --last 1,000 --count 1",
+    "subscribe --as reader --once --state-dir ~/state",
 ];
 
 pub(crate) fn exit_codes(program: &Path) -> List {
+    // This command waits half a minute for its agent, so it runs beside the others.
+    let (_group, mut postponed) = postponed_write(program);
+
     let mut pair = pair(program);
     let run =
         |pair: &Group, line: &str| (line.to_owned(), pair.run(1, line).code.unwrap().to_string());
@@ -194,7 +203,41 @@ pub(crate) fn exit_codes(program: &Path) -> List {
     pair.kill(&[0]);
     pair.wait_output(1, "status", "no majority");
     codes.insert("leave, without a majority".into(), run(&pair, "leave").1);
+    codes.extend(interrupted_leave(program));
+
+    let code = postponed.exit_code().unwrap().to_string();
+    codes.insert("set config late, which is postponed and loses its agent".into(), code);
     codes
+}
+
+/// Starts a write that its agent postpones for lack of a majority, and kills that agent.
+fn postponed_write(program: &Path) -> (Group, Process) {
+    let mut pair = Trio::pair(program, "--lease 3s").group;
+    pair.kill(&[0]);
+
+    let writer = Process::spawn(pair.command(1, "set config late").env("ROUNDELAY_LOCK", "state"));
+    writer.wait_stderr("trying again");
+    pair.kill(&[1]);
+    (pair, writer)
+}
+
+/// The exit codes of `leave` at an agent that gets SIGTERM, and is then stopped by SIGINT.
+fn interrupted_leave(program: &Path) -> List {
+    let mut pair = Trio::pair(program, "--drain 1h").group;
+    let _holder = pair.hold(1, "backup");
+    pair[1].signal("TERM");
+    pair[1].wait_for("draining");
+
+    let mut leave = pair.spawn(1, "leave --drain 1h");
+    leave.wait_text("backup");
+    let cancelled = pair.run(1, "leave --cancel").code;
+    pair[1].signal("INT");
+
+    let codes = [
+        ("leave --cancel, after SIGTERM", cancelled),
+        ("leave --drain 1h, whose agent a signal stops", leave.exit_code()),
+    ];
+    codes.map(|(case, code)| (case.to_owned(), code.unwrap().to_string())).into()
 }
 
 /// The exit code of a command that runs under a lock at the second agent.

@@ -1,10 +1,11 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds, marks, out_of_turn,
-    progress,
+    absent, build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds, marks,
+    out_of_turn, progress,
     samples::has_block,
     trio::{Kind, NAMES, Trio},
+    witness,
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
 use serde::Serialize;
@@ -86,6 +87,8 @@ fn samples() {
     hosts::write(&program, &samples.join("hosts"));
     marks::write(&program, &samples.join("marks"));
     out_of_turn::write(&program, &samples.join("out-of-turn"));
+    absent::write(&program, &samples.join("absent"));
+    witness::write(&program, &samples.join("witness"));
     recordings(&program, &samples.join("recordings"));
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);

@@ -15,6 +15,7 @@ use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
+    thread,
 };
 
 /// The description of a sample, from the TOML file beside it.
@@ -73,7 +74,18 @@ pub(super) fn stored_jobs(mut output: Value) -> String {
 
 /// Starts a group from each sample of this name, and checks its locks and messages.
 fn check_sample(name: &str) {
-    for (path, sample, dir) in open::<Sample>(name) {
+    let mut earlier = open::<Sample>(name);
+    let later = earlier.split_off(earlier.len() / 2);
+
+    // A restarted group mostly waits for its first lock, so two run at once.
+    thread::scope(|scope| {
+        scope.spawn(|| check_groups(earlier));
+        check_groups(later);
+    });
+}
+
+fn check_groups(samples: Vec<(PathBuf, Sample, Dir)>) {
+    for (path, sample, dir) in samples {
         println!("{}", path.display());
         let flags = sample.flags.join(" ");
         let mut trio = Trio::new(dir, sample.program, Path::new(PROGRAM), &flags);
