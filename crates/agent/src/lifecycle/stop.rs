@@ -209,8 +209,7 @@ impl<'a> Stop<'a> {
         // The session of a late client has kept its guard while the node left, so the group waits for the lease (H18).
         // An orderly end of that session could still release the lock at the member of an observer.
         if self.has_late_client {
-            let text =
-                "a local client did not release its lock, which becomes available when it expires";
+            let text = "a client did not release its lock, which becomes available when it expires";
             fail(&self.context.output, text).await;
         }
 
