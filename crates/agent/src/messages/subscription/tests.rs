@@ -99,6 +99,16 @@ fn log_holds_two_of_the_largest_rumors() {
 }
 
 #[test]
+fn rumor_that_expires_in_the_backlog_is_reported() {
+    let mut log = log_of(&[1, 2, 3]);
+    let mut slow = subscribe(&log, Some(Start::Last(3)), 0);
+    assert_eq!(slow.step(&log, 0).unwrap().rumors.len(), 1);
+
+    log.add(rumor(4, "news"), at(TWO_DAYS));
+    assert_eq!(read(&mut slow, &log, 0), "(2 gone) 4");
+}
+
+#[test]
 fn busy_topic_does_not_displace_a_quiet_one() {
     let mut slow = subscribe(&log_of(&[]), None, 0);
     let mut log = log_of(&[1, 2]);
