@@ -10,6 +10,7 @@
 //! | `workload` | the clients, each with the checks of its promises |
 //! | `fleet` | the agents, and what an operator can do to them |
 //! | `judge` | what has happened, the violations, and the excuses |
+//! | `manual` | the times that the manual promises |
 //! | `world` | machines, processes and network |
 
 #![cfg(test)]
@@ -17,6 +18,7 @@
 mod dice;
 mod fleet;
 mod judge;
+mod manual;
 mod scenario;
 mod scripts;
 mod sweep;

@@ -4,11 +4,13 @@
 
 mod agent;
 mod commands;
+mod lists;
 mod setup;
 mod steps;
 
 pub(crate) use commands::{Program, calls, connect};
-pub(crate) use setup::{List, Setup, Storage};
+pub(crate) use lists::DNS_NAME;
+pub(crate) use setup::{List, Setup, Storage, TINY_STORES};
 
 use crate::{
     dice::Dice,
@@ -18,13 +20,13 @@ use crate::{
 };
 use roundelay::{Credentials, file};
 use std::{
+    collections::BTreeSet,
     fs,
     rc::Rc,
     sync::{Arc, mpsc},
     time::Duration,
 };
 
-pub(crate) const DNS_NAME: &str = "fleet.test";
 /// The time that the files in `deploy/` give an agent to stop.
 pub(crate) const STOP_MAX: Duration = secs(90);
 
@@ -42,6 +44,8 @@ pub(crate) struct Fleet {
     pub(crate) judge: Rc<Judge>,
     world: World,
     hosts: Vec<Host>,
+    /// The stopped machines that the file and DNS have dropped.
+    unlisted: BTreeSet<String>,
     /// The processes of `roundelay leave`.
     leaves: Vec<Arc<Process>>,
     dice: Dice,
@@ -84,7 +88,15 @@ impl Fleet {
         file::replace(&world.root().join("group.key"), key.as_bytes()).unwrap();
 
         let judge = Rc::new(Judge::new(setup.has_witnesses()));
-        let mut fleet = Self { setup, judge, world, hosts: Vec::new(), leaves: Vec::new(), dice };
+        let mut fleet = Self {
+            setup,
+            judge,
+            world,
+            hosts: Vec::new(),
+            unlisted: BTreeSet::new(),
+            leaves: Vec::new(),
+            dice,
+        };
         for index in 0..setup.machines + setup.observers {
             fleet.add_machine(index >= setup.machines);
         }
@@ -168,6 +180,7 @@ impl Fleet {
         }
 
         self.note(at, "start");
+        self.relist(at);
         self.hosts[at].flags = self.flags(at);
         let host = &mut self.hosts[at];
         host.flags.extend(flags.iter().map(ToString::to_string));
@@ -240,6 +253,10 @@ impl Fleet {
                 self.cut(at, other);
             }
         }
+    }
+
+    pub(crate) fn isolate(&mut self, at: usize) {
+        self.cut_off(&[at]);
     }
 
     pub(crate) fn cut_link(&mut self, one: usize, other: usize) {
@@ -322,9 +339,17 @@ impl Fleet {
         let end = trace::now() + limit;
         while trace::now() < end && !is_done(self) {
             self.world.step();
+            self.report_stalls();
             (0..self.hosts.len()).for_each(|at| self.supervise(at));
         }
         is_done(self)
+    }
+
+    fn report_stalls(&self) {
+        for (ip, time) in self.world.network().stalls.drain(..) {
+            let host = self.hosts.iter().find(|host| host.machine.ip == ip).unwrap();
+            self.judge.record_stall(&host.machine.name, time);
+        }
     }
 
     /// Reads the output of an agent, and handles its end.
@@ -345,7 +370,10 @@ impl Fleet {
 
         if let Some(step) = trace::take_step(&agent.name) {
             let index = STOP_STEPS.iter().position(|known| *known == step);
-            host.step = Some(index.expect("STOP_STEPS has all steps"));
+            let index = index.expect("STOP_STEPS has all steps");
+            if host.step.replace(index) <= Some(0) && index > 0 {
+                self.judge.record(name, Fact::HandedOver);
+            }
         }
 
         let Some(ending) = agent.ending() else { return };
@@ -354,7 +382,10 @@ impl Fleet {
             && !host.may_fail
             && (code != 0 || host.request == Request::Run)
         {
-            self.judge.fail(format!("{name} has ended with {:?}", host.printed.last()));
+            let last = host.printed.last();
+            let misses_client = last.is_some_and(|line| line.contains("did not release its lock"));
+            let excuse = self.judge.if_observer_silent(name).filter(|_| misses_client);
+            self.judge.fail_unless(excuse, format!("{name} has ended with {last:?}"));
         }
 
         let is_orderly = matches!(ending, Ending::Exit(0) | Ending::Exec);
@@ -365,6 +396,9 @@ impl Fleet {
         host.step = None;
         if host.storage == Storage::Memory {
             self.judge.record(self.name(at), Fact::LostData);
+        }
+        if ending == Ending::Exit(0) {
+            self.unlist(at);
         }
         if ending == Ending::Exec {
             self.note(at, "exec");
@@ -402,38 +436,6 @@ impl Fleet {
             flags.push("--durable".into());
         }
         flags
-    }
-
-    fn join_flags(&self, at: usize) -> Vec<String> {
-        let host = &self.hosts[at];
-        let listen = format!("--listen={}", host.machine.ip);
-        let names: Vec<&str> = self.listed().map(|machine| machine.name.as_str()).collect();
-        let is_first_start = at == 0 && host.flags.is_empty();
-
-        match self.setup.list {
-            List::File => vec![format!("--join={}/machines.txt", self.world.root().display())],
-            List::Dns if !host.is_observer => vec![
-                format!("--join=dns:{DNS_NAME}"),
-                format!("--expect={}", self.setup.machines),
-                "--listen=0.0.0.0".into(),
-            ],
-            List::Addresses if is_first_start => vec![listen],
-            List::Addresses | List::Dns => vec![listen, format!("--join={}", names.join(","))],
-        }
-    }
-
-    fn listed(&self) -> impl Iterator<Item = &Machine> {
-        self.hosts
-            .iter()
-            .filter(|host| !host.is_gone && !host.is_observer)
-            .map(|host| &*host.machine)
-    }
-
-    fn update_lists(&self) {
-        let lines: Vec<_> = self.listed().map(|machine| format!("{0} {0}", machine.name)).collect();
-        fs::write(self.world.root().join("machines.txt"), lines.join("\n")).unwrap();
-
-        self.world.network().set_name(DNS_NAME, self.listed().map(|machine| machine.ip).collect());
     }
 
     fn agent(&self, at: usize) -> Option<Arc<Process>> {

@@ -1,7 +1,7 @@
 //! Records what has happened to the machines, and which checks have failed.
 //!
 //! An excuse rests on these facts, which the simulation has caused itself. Agents supply only the names of the members,
-//! and the losses that they admit.
+//! the steps of a stop, and the losses that they admit.
 
 mod excuse;
 mod fact;
@@ -34,6 +34,8 @@ pub(crate) struct Entry {
     pub(crate) time: Duration,
     pub(crate) machine: String,
     pub(crate) fact: Fact,
+    /// Whether the machine was in the newest view at that time.
+    pub(crate) is_member: bool,
 }
 
 /// The result of a run.
@@ -51,6 +53,8 @@ pub(crate) struct Judge {
     entries: RefCell<Vec<Entry>>,
     /// The machines that have reached the majority, from each time on.
     connected: RefCell<Vec<(Duration, BTreeSet<String>)>>,
+    /// The end of each stall that lost packets have caused, by machine and start.
+    stalls: RefCell<BTreeMap<(String, Duration), Duration>>,
     /// The last time when the fleet was whole, and all machines had all data.
     round_began: Cell<Duration>,
     outcome: RefCell<Outcome>,
@@ -80,7 +84,8 @@ impl Judge {
             self.fail(format!("{} continues alone after a failure", names[0]));
         }
 
-        if let Some(removed) = self.members().on_view(machine, view, names) {
+        let removed = self.members().on_view(machine, view, names);
+        if let Some(removed) = removed {
             self.add(GROUP, Fact::NewView);
             for machine in removed {
                 self.add(&machine, Fact::Removed);
@@ -92,6 +97,10 @@ impl Judge {
     pub(crate) fn record_cut(&self, one: &str, other: &str) {
         self.members().machines.on_cut(one, other);
         self.note_consequences();
+    }
+
+    pub(crate) fn record_stall(&self, machine: &str, time: Range<Duration>) {
+        self.stalls.borrow_mut().insert((machine.into(), time.start), time.end);
     }
 
     pub(crate) fn record_heal(&self) {
@@ -137,17 +146,22 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    /// Whether a machine has been a member, and has not lost its data since.
+    pub(crate) fn has_data(&self, machine: &str) -> bool {
+        self.members.borrow().with_data.contains(machine)
+    }
+
     pub(crate) fn newest_view(&self) -> u64 {
         self.members.borrow().view
     }
 
-    /// Returns the machines that have had an impairment at any time since this one.
-    pub(crate) fn impaired_since(&self, time: Duration, impairment: Impairment) -> Names {
-        let entries = self.entries.borrow();
-        let unrepaired =
-            entries.iter().rev().take_while(|it| it.fact != Fact::Healed || it.time >= time);
-        let hits = unrepaired.filter(|it| it.fact == Fact::Impaired(impairment));
-        hits.map(|it| it.machine.clone()).collect()
+    /// Returns a machine for each time since this one that its lost packets have silenced a connection for so long.
+    pub(crate) fn stalls_since(&self, time: Duration, silence: Duration) -> Vec<String> {
+        let stalls = self.stalls.borrow();
+        let long = stalls.iter().filter(|((_, start), end)| {
+            **end > time && *start + silence <= trace::now().min(**end)
+        });
+        long.map(|((machine, _), _)| machine.clone()).collect()
     }
 
     /// Whether an agent has run since this time, and has been in reach during the whole round.
@@ -212,6 +226,18 @@ impl Judge {
     /// Returns the members that have lost their data, if the others cannot be sure to outvote them.
     pub(crate) fn missed_members(&self) -> BTreeSet<String> {
         if self.has(Fact::HalfAway) { self.members().blank() } else { BTreeSet::new() }
+    }
+
+    /// Returns the excuse of a member that stops, and cannot hear whether the commands of an observer have ended.
+    pub(crate) fn if_observer_silent(&self, machine: &str) -> Option<Excuse> {
+        let members = self.members();
+        let machines = &members.machines;
+        let responsive = machines.responsive();
+
+        let observers = &machines.running() - &members.names;
+        let is_heard = |it: &String| responsive.contains(it) && machines.are_linked(machine, it);
+        let has_silent = observers.iter().any(|it| it != machine && !is_heard(it));
+        has_silent.then_some(Excuse::SilentObserver)
     }
 
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {
@@ -298,15 +324,17 @@ impl Judge {
 
     /// Notes what the last change means for the whole group.
     fn note_consequences(&self) {
-        let members = self.members();
-        for fact in members.facts() {
+        let facts = self.members().facts();
+        for fact in facts {
             self.add(GROUP, fact);
         }
-        self.connected.borrow_mut().push((trace::now(), members.connected()));
+        self.connected.borrow_mut().push((trace::now(), self.members().connected()));
     }
 
     fn add(&self, machine: &str, fact: Fact) {
-        self.entries.borrow_mut().push(Entry { time: trace::now(), machine: machine.into(), fact });
+        let is_member = self.is_member(machine);
+        let entry = Entry { time: trace::now(), machine: machine.into(), fact, is_member };
+        self.entries.borrow_mut().push(entry);
     }
 }
 

@@ -87,6 +87,9 @@ impl Scenario {
             self.inject(fault);
             self.trial.fleet.wait(self.dice.time(&[200, 3_000, 8_000, 20_000]));
 
+            let anywhere = self.dice.pick(&self.trial.fleet.present());
+            self.maybe_break_lock(anywhere);
+
             if self.dice.one_in(4) {
                 self.victims().into_iter().for_each(|at| self.trial.start(at));
             }
@@ -119,6 +122,7 @@ impl Scenario {
             }
             _ => self.victims(),
         };
+        self.maybe_break_lock(victims[0]);
         let spacing = self.dice.pick(&[0, 0, 100, 1_000, 4_000]);
 
         for (count, &at) in victims.iter().enumerate() {
@@ -169,6 +173,14 @@ impl Scenario {
             let fleet = &mut self.trial.fleet;
             fleet.await_step(at, self.dice.below(STOP_STEPS.len()));
             if self.dice.one_in(3) { fleet.terminate(at) } else { fleet.kill(at) }
+        }
+    }
+
+    /// Lets the operator break a lock. The next fault may interrupt that.
+    fn maybe_break_lock(&mut self, at: usize) {
+        if self.dice.one_in(2) {
+            self.trial.break_lock(at);
+            self.trial.fleet.wait(self.dice.time(&[200, 400]));
         }
     }
 

@@ -1,6 +1,8 @@
 //! Scenarios with fixed steps. A script shows its trace if it fails, or with `--nocapture`.
 
+mod call_limits;
 mod doctor;
+mod durations;
 mod force;
 mod holds;
 mod identity;

@@ -16,7 +16,7 @@ use std::{
 
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 /// The kinds of answers that the workload checks.
-const CHECKS: usize = 11;
+const CHECKS: usize = 13;
 /// Each budget has room for this many more runs, because a small sweep varies by chance.
 const SPARE_RUNS: usize = 2;
 

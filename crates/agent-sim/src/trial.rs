@@ -43,6 +43,13 @@ impl Trial {
         }
     }
 
+    /// Starts `roundelay unlock --break` on a machine, if its agent runs.
+    pub(crate) fn break_lock(&mut self, at: usize) {
+        if self.fleet.is_running(at) {
+            self.spawn_on(&[at], Workload::break_lock);
+        }
+    }
+
     /// Requires that the group works on the machines that the faults have left a majority, before anything is repaired.
     pub(crate) fn require_majority(&mut self) {
         let judge = Rc::clone(&self.fleet.judge);

@@ -1,9 +1,11 @@
 //! The programs that use the agents. Each compares its answers with what all of them have done and seen.
 
+mod backlog;
 mod counter;
 mod detached;
 mod gossip;
 mod jobs;
+mod limited;
 mod locks;
 mod order;
 mod user;
@@ -20,6 +22,7 @@ use user::User;
 
 pub(crate) struct Workload {
     setup: Setup,
+    judge: Rc<Judge>,
     locks: Locks,
     detached: Detached,
     jobs: Jobs,
@@ -32,12 +35,13 @@ impl Workload {
     pub(crate) fn new(setup: Setup, judge: &Rc<Judge>) -> Self {
         Self {
             setup,
+            judge: Rc::clone(judge),
             locks: Locks::new(Rc::clone(judge), setup),
             detached: Detached::new(Rc::clone(judge)),
             jobs: Jobs::new(Rc::clone(judge), setup.has_disks()),
             order: Order::new(Rc::clone(judge), setup),
-            published: Gossip::new(Rc::clone(judge), Kind::Message, setup.has_wrong_clocks),
-            values: Gossip::new(Rc::clone(judge), Kind::Value, setup.has_wrong_clocks),
+            published: Gossip::new(Rc::clone(judge), Kind::Message, setup),
+            values: Gossip::new(Rc::clone(judge), Kind::Value, setup),
         }
     }
 
@@ -60,7 +64,17 @@ impl Workload {
         if self.setup.has_records && self.setup.has_disks() {
             self.repeat(&machine, dice, async |all, user| all.detached.compete(user).await);
         }
+        if self.setup.displaces_published() {
+            self.repeat(&machine, dice, async |all, user| {
+                backlog::read_slowly(&all.judge, user, &all.published.pattern()).await
+            });
+        }
         pending().await
+    }
+
+    /// Breaks one of the locks that have a holder.
+    pub(crate) async fn break_lock(self: Rc<Self>, machine: String, dice: Dice) {
+        self.locks.break_one(&mut User::connect(machine, self.setup, dice).await).await;
     }
 
     /// Returns once an ordered message, a lock and a job have worked on this machine.

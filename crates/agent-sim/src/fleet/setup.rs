@@ -2,10 +2,18 @@
 
 use crate::{dice::Dice, millis, secs, world::Clock};
 use roundelay::host::simulated::Limits;
-use std::time::Duration;
+use std::{num::NonZeroUsize, time::Duration};
 
 /// The number of members that a group keeps by default.
 const PLACES: usize = 7;
+
+/// The workload fills these stores in about half a minute. An agent keeps 64 KiB of published messages.
+pub(crate) const TINY_STORES: Limits = Limits {
+    published_divisor: Some(2048),
+    ordered_messages: Some(200),
+    unread_bytes: Some(16 << 10),
+    job_chunk: None,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Storage {
@@ -23,6 +31,7 @@ pub(crate) enum List {
 }
 
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Setup {
     /// The machines that can be members.
     pub(crate) machines: usize,
@@ -30,6 +39,8 @@ pub(crate) struct Setup {
     pub(crate) observers: usize,
     pub(crate) storage: Storage,
     pub(crate) list: List,
+    /// Whether the file and DNS drop a machine while its agent is stopped, as those of an autoscaler or Kubernetes do.
+    pub(crate) drops_stopped: bool,
     pub(crate) has_key: bool,
     pub(crate) has_wrong_clocks: bool,
     /// Whether the clients set values and run jobs. An agent waits for those when it stops, which can hide other faults.
@@ -47,6 +58,7 @@ impl Setup {
             observers: 0,
             storage: Storage::DataDir,
             list: List::File,
+            drops_stopped: false,
             has_key: true,
             has_wrong_clocks: false,
             has_records: true,
@@ -73,7 +85,8 @@ impl Setup {
             latency: millis(dice.pick(&[0, 20, 60])),
             disk_delay: millis(dice.pick(&[0, 10, 50])),
             has_records: !dice.one_in(3),
-            limits: Limits::default(),
+            limits: draw_limits(dice),
+            drops_stopped: dice.one_in(2),
         }
     }
 
@@ -84,6 +97,10 @@ impl Setup {
     /// Whether a view of two can have a witness. Agents without a key are fixed members, which keep the tie rule.
     pub(crate) fn has_witnesses(&self) -> bool {
         self.has_key && self.has_disks()
+    }
+
+    pub(crate) fn displaces_published(&self) -> bool {
+        self.limits.published_divisor.is_some()
     }
 
     pub(crate) fn is_durable(&self) -> bool {
@@ -97,6 +114,13 @@ impl Setup {
         }
         Clock { percent: dice.pick(&[90, 100, 110]), ahead: dice.up_to(secs(3)) }
     }
+}
+
+/// Most fleets keep the usual stores, because only those have to return every message in an audit.
+fn draw_limits(dice: &mut Dice) -> Limits {
+    let stores = if dice.one_in(3) { TINY_STORES } else { Limits::default() };
+    let job_chunk = dice.pick(&[None, NonZeroUsize::new(2), NonZeroUsize::new(5)]);
+    Limits { job_chunk, ..stores }
 }
 
 mod tests {

@@ -21,14 +21,17 @@ pub(crate) enum Excuse {
     OnlyCopyAbsent,
     /// A machine was added during a partition, and has not found the majority.
     AddedDuringPartition,
+    /// A stop has ended with an error, because a silent observer has not released its ordinary lock.
+    SilentObserver,
 
-    /// A holder has lost its lock, because its agent has reached no majority for most of the time that it can wait.
+    /// A holder has lost its lock, because the outage of its agent was longer than the one that the manual lets it survive.
     HolderCutOff,
     /// A holder was stopped, because its agent was asked to leave.
     AgentLeft,
     /// A holder has lost a lock that it had got around a failure, together with the member that had granted it.
     NotYetAHold,
-    /// A holder has lost its lock, because two other machines have failed within its time to live.
+    /// A holder has lost its lock, because two other machines have failed within its time to live, or one beside an outage
+    /// of its own agent.
     SecondFailure,
     /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
     RepeatedFailure,
@@ -63,14 +66,13 @@ impl Excuse {
             Self::HolderCutOff | Self::MessagesNotOnDisk => 48,
             Self::AnnouncedLoss | Self::GroupForgotten => 20,
             Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
-            Self::DisksLost
-            | Self::RepeatedFailure
-            | Self::OnlyCopyLost
-            | Self::HolderOnBadDisk => 6,
+            Self::DisksLost | Self::SecondFailure | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
             Self::ViewOfTwo => 4,
-            Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
+            Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
             Self::ViewHadShrunk
             | Self::AddedDuringPartition
+            | Self::SilentObserver
+            | Self::RepeatedFailure
             | Self::CannotObserve
             | Self::IdsNeedKey
             | Self::HolderForgotten

@@ -15,6 +15,8 @@ pub(crate) enum Fact {
     LostData,
     AskedToStop,
     AskedToLeave,
+    /// Its agent has handed over its data in a stop, and no longer renews the holds that outlast it.
+    HandedOver,
     /// The operator has run `forget` for it.
     Retired,
     /// A new view has left it out.

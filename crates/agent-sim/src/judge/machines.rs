@@ -18,6 +18,8 @@ pub(super) struct Machines {
     started: BTreeMap<String, Duration>,
     /// The machines whose last agent was asked to stop, and has not crashed.
     asked_to_stop: BTreeSet<String>,
+    /// The machines whose last agent has got past the first step of its stop.
+    pub(super) handed_over: BTreeSet<String>,
     impairments: BTreeSet<(String, Impairment)>,
     /// The pairs that cannot reach each other, in both orders.
     cuts: BTreeSet<(String, String)>,
@@ -31,6 +33,7 @@ impl Machines {
             Fact::Started => {
                 self.started.insert(machine.into(), trace::now());
                 self.asked_to_stop.remove(machine);
+                self.handed_over.remove(machine);
                 self.impairments.remove(&(machine.into(), Frozen));
             }
             Fact::Stopped => _ = self.started.remove(machine),
@@ -39,6 +42,7 @@ impl Machines {
                 self.asked_to_stop.remove(machine);
             }
             Fact::AskedToStop | Fact::AskedToLeave => _ = self.asked_to_stop.insert(machine.into()),
+            Fact::HandedOver => _ = self.handed_over.insert(machine.into()),
             Fact::Impaired(impairment) => _ = self.impairments.insert((machine.into(), impairment)),
             _ => {}
         }
@@ -104,6 +108,10 @@ impl Machines {
     /// Returns the machines whose agents run, but have trouble with their disk or uplink.
     pub(super) fn slow(&self) -> BTreeSet<String> {
         self.impaired(&[SlowDisk, FullDisk, SlowUplink, PacketLoss])
+    }
+
+    pub(super) fn with_bad_network(&self) -> BTreeSet<String> {
+        self.impaired(&[Fading, PacketLoss])
     }
 
     /// Returns the machines that are fit, and have all of their links.

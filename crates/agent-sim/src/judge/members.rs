@@ -29,7 +29,9 @@ pub(super) struct Members {
     /// The machines whose current process has been a member.
     with_memory: Names,
     /// The machines that have been members, and have not lost their data since.
-    with_data: Names,
+    pub(super) with_data: Names,
+    /// The healthy machines that a group of four or more has removed while it kept a member with a bad network.
+    pushed_out: Names,
 }
 
 impl Members {
@@ -69,6 +71,11 @@ impl Members {
             self.before_two = self.names.clone();
         }
 
+        if self.of_round.len() > 3 && !names.is_disjoint(&self.machines.with_bad_network()) {
+            self.pushed_out.extend(&removed & &self.machines.healthy());
+        }
+        self.pushed_out = &self.pushed_out - &names;
+
         self.of_round.extend(names.iter().cloned());
         self.view = view;
         self.names = names;
@@ -93,6 +100,7 @@ impl Members {
     pub(super) fn begin_round(&mut self) {
         self.machines.begin_round();
         self.of_round = self.names.clone();
+        self.pushed_out.clear();
 
         let is_trio = self.witness.is_some() && self.names.len() == 3;
         self.trio = if is_trio { Trio::new(self.names.clone()) } else { Trio::default() };
@@ -138,9 +146,9 @@ impl Members {
         if self.names.is_subset(&self.healthy()) { self.names.clone() } else { Names::new() }
     }
 
-    /// Returns the machines whose agents reach a member of a majority that is not about to stop.
+    /// Returns the machines whose agents can renew holds: they reach a member of a majority that is not about to stop.
     pub(super) fn connected(&self) -> Names {
-        let mut machines = self.machines.responsive();
+        let mut machines = &self.machines.responsive() - &self.machines.handed_over;
         let staying = &machines - self.machines.asked_to_stop();
         let mut majority = self.quorum(&staying);
         if self.lacks_only_copy() {
@@ -150,6 +158,8 @@ impl Members {
             majority.insert(self.first.clone());
         }
 
+        // A restarted member renews nothing until it is in a view.
+        majority = &majority & &self.with_memory;
         machines.retain(|one| majority.iter().any(|other| self.machines.are_linked(one, other)));
         machines
     }
@@ -187,8 +197,8 @@ impl Members {
             return Some(Excuse::ViewOfTwo);
         }
 
-        let sick = self.machines.impaired(&[Impairment::Fading, Impairment::PacketLoss]);
-        if is_left_behind && !self.names.is_disjoint(&sick) {
+        let needs_sick = !self.names.is_disjoint(&self.machines.with_bad_network());
+        if is_left_behind && needs_sick && !self.pushed_out.is_empty() {
             return Some(Excuse::ViewHadShrunk);
         }
         if majority.is_empty() {
@@ -229,12 +239,24 @@ impl Members {
 
         let facts = [
             (!is_majority(&self.healthy(), &self.names)).then_some(Fact::HalfAway),
-            self.names.is_disjoint(&self.with_memory).then_some(Fact::MembersEnded),
+            self.have_all_ended().then_some(Fact::MembersEnded),
             self.excuse_lost_data().map(Fact::HalfLostData),
             self.names.is_disjoint(&self.with_data).then_some(Fact::MembersLostData),
             self.with_data.is_empty().then_some(Fact::Forgotten),
         ];
         facts.into_iter().flatten().collect()
+    }
+
+    /// Whether no member is left. A majority that stops together removes those that it cannot reach, and prints no view.
+    fn have_all_ended(&self) -> bool {
+        let stopped = &(&self.names & self.machines.asked_to_stop()) - &self.with_memory;
+        let responsive = self.machines.responsive();
+        let is_reached = |one: &String| {
+            responsive.contains(one) && stopped.iter().all(|it| self.machines.are_linked(one, it))
+        };
+
+        let mut left = self.names.intersection(&self.with_memory);
+        left.all(|it| is_majority(&stopped, &self.names) && !is_reached(it))
     }
 
     fn admit(&mut self, machines: &Names) {

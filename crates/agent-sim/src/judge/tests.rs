@@ -209,3 +209,60 @@ fn majority_needs_all_of_its_links() {
     }
     assert!(judge.with_majority().is_empty());
 }
+
+#[test]
+fn common_stop_ends_the_group_only_if_the_third_member_is_out_of_reach() {
+    for is_cut_off in [false, true] {
+        let judge = Judge::of_three();
+        for machine in ["n0", "n1"] {
+            if is_cut_off {
+                judge.record_cut(machine, "n2");
+            }
+            judge.record(machine, Fact::AskedToStop);
+            judge.record(machine, Fact::Stopped);
+        }
+        assert_eq!(judge.has(Fact::MembersEnded), is_cut_off);
+    }
+}
+
+#[test]
+fn larger_group_may_wait_for_bad_networks_only_if_it_has_removed_healthy_members() {
+    for (has_crashed, excuse) in [(false, Some(Excuse::ViewHadShrunk)), (true, None)] {
+        let judge = Judge::of_three();
+        judge.record("n3", Fact::Started);
+        judge.record("n4", Fact::Started);
+        judge.view(2, &["n0", "n1", "n2", "n3", "n4"]);
+        judge.begin_round();
+
+        judge.record("n0", Fact::Impaired(Impairment::PacketLoss));
+        judge.record("n1", Fact::Impaired(Impairment::PacketLoss));
+        if has_crashed {
+            judge.record("n4", Fact::Crashed);
+        }
+        judge.view(3, &["n0", "n1", "n2", "n3"]);
+        assert_eq!(judge.excuse_standstill("n2", false), excuse);
+    }
+}
+
+#[test]
+fn failed_stop_needs_a_silent_observer() {
+    let judge = Judge::of_three();
+    judge.record("n3", Fact::Started);
+    judge.record_cut("n0", "n1");
+    assert_eq!(judge.if_observer_silent("n0"), None);
+
+    judge.record_cut("n0", "n3");
+    assert_eq!(judge.if_observer_silent("n0"), Some(Excuse::SilentObserver));
+}
+
+#[test]
+fn outage_of_a_restart_begins_after_the_hand_over() {
+    let judge = Judge::of_three();
+    let began = trace::now();
+
+    for fact in [Fact::AskedToStop, Fact::HandedOver, Fact::Stopped, Fact::Started] {
+        judge.record("n0", fact);
+        trace::advance(secs(1));
+    }
+    assert_eq!(judge.time_cut_off("n0", began), secs(2));
+}

@@ -1,11 +1,11 @@
-//! A holder keeps its lock through a crash of its agent. If it has to stop, the next one waits for that.
+//! If a holder has to stop, the next one waits for that.
 
 use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs, trace,
 };
-use roundelay_client::LockBuilder;
+use roundelay_client::{ErrorKind, LockBuilder};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -27,23 +27,6 @@ fn start_service(
     });
     fleet.wait(secs(2));
     service
-}
-
-#[test]
-fn holder_outlasts_a_crash_of_its_agent() {
-    on_fleet(observed(), |fleet| {
-        for at in fleet.present() {
-            let holder = fleet.hold(at, &format!("lock{at}"));
-            fleet.wait(secs(1));
-
-            fleet.kill(at);
-            fleet.wait(secs(4));
-            fleet.start(at);
-
-            fleet.wait(secs(12));
-            assert!(holder.is_running(), "on n{at}");
-        }
-    });
 }
 
 #[test]
@@ -69,6 +52,29 @@ fn broken_lock_stays_taken_until_its_holder_has_stopped() {
             fleet.call(2, async |client| client.break_lock("service").by("me").await.unwrap());
             assert!(fleet.join(service) <= fleet.join(standby), "on n{at}");
         }
+    });
+}
+
+#[test]
+fn break_without_an_answer_is_not_repeated_against_the_next_holder() {
+    on_fleet(observed(), |fleet| {
+        let member = fleet.member_of(OBSERVER);
+        let first = fleet.hold(member, "service");
+        fleet.wait(secs(1));
+
+        // The member tells its own holder at once, while its answer to the observer takes a moment.
+        fleet.throttle(member, 2_000);
+        let breaker = fleet.spawn(OBSERVER, async { connect().await.break_lock("service").await });
+        assert!(fleet.run_until(secs(5), |_| !first.is_running()));
+        fleet.kill(OBSERVER);
+
+        fleet.heal();
+        let next = fleet.hold(member, "service");
+        fleet.start_all(&[OBSERVER]);
+        fleet.wait(secs(3));
+
+        assert!(next.is_running());
+        assert_eq!(fleet.join(breaker).unwrap_err().kind(), ErrorKind::UnknownOutcome);
     });
 }
 

@@ -2,15 +2,15 @@
 
 use super::on_fleet;
 use crate::{
-    fleet::{Fleet, Program, Setup, connect},
+    fleet::{Fleet, Program, Setup, TINY_STORES, connect},
     secs,
 };
 use roundelay_client::Event;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// An agent stores about 128 messages of this size.
-const MESSAGE_BYTES: usize = 1 << 20;
+/// A tiny store has room for about 16 messages of this size.
+const MESSAGE_BYTES: usize = 4 << 10;
 const BURST: usize = 160;
 
 /// The number of messages that a subscriber has got, and its number of reports of missing ones.
@@ -53,11 +53,11 @@ fn publish(fleet: &mut Fleet, at: usize, count: usize) {
 
 #[test]
 fn early_subscriber_that_falls_behind_hears_of_its_gap() {
-    on_fleet(Setup::of(2), |fleet| {
+    on_fleet(Setup { limits: TINY_STORES, ..Setup::of(2) }, |fleet| {
         let subscriber = start_with_agent(fleet, 1, secs(60));
-        publish(fleet, 1, 20);
+        publish(fleet, 1, 3);
         fleet.heal();
-        publish(fleet, 1, BURST - 20);
+        publish(fleet, 1, BURST - 3);
 
         let (messages, reports) = fleet.join(subscriber);
         assert!(messages < BURST && reports > 0, "{messages} messages, {reports} reports");
@@ -66,7 +66,7 @@ fn early_subscriber_that_falls_behind_hears_of_its_gap() {
 
 #[test]
 fn early_subscriber_hears_of_a_burst_that_its_agent_has_missed() {
-    on_fleet(Setup::of(3), |fleet| {
+    on_fleet(Setup { limits: TINY_STORES, ..Setup::of(3) }, |fleet| {
         let subscriber = start_with_agent(fleet, 2, Duration::ZERO);
         publish(fleet, 0, BURST);
         fleet.heal();

@@ -2,12 +2,14 @@
 
 use super::{on_fleet, under_load};
 use crate::{
-    fleet::{Fleet, Program, Setup, Storage, calls, connect},
+    fleet::{Fleet, List, Program, Setup, Storage, calls, connect},
     judge::Excuse,
     millis, secs, trace,
 };
 use futures_util::{StreamExt as _, stream};
+use roundelay::host::simulated::Limits;
 use roundelay_client::{Event, api::v1};
+use std::num::NonZeroUsize;
 use tokio::{sync::oneshot, time::sleep};
 
 /// The machine that the scripts remove first.
@@ -398,4 +400,41 @@ fn witness_returns_although_values_keep_changing() {
         fleet.discard(0);
         fleet.start_all(&[WITNESS, 1]);
     });
+}
+
+#[test]
+fn witness_returns_only_when_both_members_have_all_job_records() {
+    let limits = Limits { job_chunk: NonZeroUsize::new(1), ..Limits::default() };
+
+    on_fleet(Setup { limits, disk_delay: millis(300), ..Setup::of(3) }, |fleet| {
+        fleet.stop(&[WITNESS]);
+        fleet.stop(&[1]);
+        for job in "a b c d e f g h i j k l m n o p q r s t u v w x y z".split(' ') {
+            assert!(fleet.runs_daily_job(0, job));
+        }
+
+        // One view admits the second member, and the next one names the witness.
+        let with_witness = format!("view {}:", fleet.judge.newest_view() + 2);
+        fleet.start(1);
+        assert!(fleet.run_until(secs(30), |fleet| fleet.has_printed(1, &with_witness)));
+
+        fleet.discard(0);
+        fleet.start_all(&[WITNESS, 1]);
+        assert!(!fleet.runs_daily_job(1, "z"));
+    });
+}
+
+#[test]
+fn stopped_witness_keeps_its_vote_although_the_list_drops_it() {
+    for list in [List::File, List::Dns] {
+        on_fleet(Setup { list, drops_stopped: true, ..Setup::of(3) }, |fleet| {
+            // The members read their list every five seconds.
+            fleet.wait(secs(6));
+            fleet.stop(&[WITNESS]);
+            fleet.wait(secs(11));
+
+            fleet.cut_power(0);
+            fleet.start_all(&[WITNESS, 1]);
+        });
+    }
 }

@@ -1,12 +1,15 @@
 //! Under a lock, `get` sees every earlier change. Without the lock, it admits that its value may be old.
 
-use super::user::{Answer, User, index_of};
+use super::{
+    limited::Limited,
+    user::{Answer, User, index_of},
+};
 use crate::{
     dice::Dice,
     judge::{Excuse, Judge},
     secs, trace,
 };
-use roundelay_client::{Client, Guard, Value};
+use roundelay_client::{Guard, Value};
 use std::{cell::RefCell, rc::Rc, time::Duration};
 use tokio::time::timeout;
 
@@ -33,7 +36,7 @@ impl Counter {
     }
 
     /// Writes the next value or removes the last one, and usually reads that before. The client holds the lock.
-    pub(super) async fn advance(&self, client: &Client, guard: &Guard, mut dice: Dice) -> bool {
+    pub(super) async fn advance(&self, client: &Limited, guard: &Guard, mut dice: Dice) -> bool {
         // The second read is a local one.
         for _ in 0..dice.pick(&[0, 1, 1, 2]) {
             if !self.read(client).await || guard.check().is_err() {
@@ -48,13 +51,13 @@ impl Counter {
 
         let is_removal = dice.one_in(8);
         let index = self.begin(is_removal);
-        let (verb, call) = if is_removal {
-            ("remove", client.remove(TOPIC))
+        let (verb, written) = if is_removal {
+            ("remove", client.call(|it| it.remove(TOPIC)).await)
         } else {
-            ("set", client.set(TOPIC, index.to_string()))
+            ("set", client.call(|it| it.set(TOPIC, index.to_string())).await)
         };
 
-        let written = call.await.map(drop);
+        let written = written.map(drop);
         let answer = Answer::of(&format!("{verb} counter {index}"), &written);
         self.writes.borrow_mut()[index].answer = answer;
         written.is_ok()
@@ -63,16 +66,16 @@ impl Counter {
     /// Reads the value without the lock.
     pub(super) async fn peek(&self, user: &mut User) {
         let long_ago = trace::now().saturating_sub(TIME_TO_NOTICE);
-        let Ok(value) = user.limited().get(TOPIC).await else { return };
+        let Ok(value) = user.limited(&self.judge).call(|it| it.get(TOPIC)).await else { return };
 
         if !value.as_ref().is_some_and(|value| value.may_be_old) {
             self.check("get without a warning", index_in(value), long_ago);
         }
     }
 
-    async fn read(&self, client: &Client) -> bool {
+    async fn read(&self, client: &Limited) -> bool {
         let began = trace::now();
-        match client.get(TOPIC).await {
+        match client.call(|it| it.get(TOPIC)).await {
             Ok(value) => {
                 self.check("get under a lock", index_in(value), began);
                 true

@@ -34,7 +34,7 @@ impl Detached {
         }
 
         let asked = trace::now();
-        let acquired = user.limited().acquire(NAME, TTL).await;
+        let acquired = user.limited(&self.judge).lock_call(|it| it.acquire(NAME, TTL)).await;
         trace::note(format!("acquire {NAME}: {:?}", acquired.as_ref().map(|hold| &hold.id)));
 
         if let Ok(hold) = acquired {
@@ -44,7 +44,7 @@ impl Detached {
     }
 
     async fn release(&self, user: &mut User, hold: Hold) {
-        let released = user.limited().release(NAME, &hold.id).await;
+        let released = user.limited(&self.judge).lock_call(|it| it.release(NAME, &hold.id)).await;
         trace::note(format!("release {NAME}: {released:?}"));
 
         if released.is_err_and(|error| error.kind() == ErrorKind::Lost) {

@@ -2,7 +2,7 @@
 
 use super::user::{Answer, User, index_of};
 use crate::{
-    fleet::calls,
+    fleet::{Setup, calls},
     judge::{Excuse, Fact, Judge},
     secs, trace,
 };
@@ -32,7 +32,7 @@ pub(super) enum Kind {
 pub(super) struct Gossip {
     judge: Rc<Judge>,
     kind: Kind,
-    has_wrong_clocks: bool,
+    setup: Setup,
     /// Each value has a topic of its own, so that no later one hides its loss.
     writes: RefCell<Vec<Write>>,
     /// The open subscription of each machine.
@@ -61,14 +61,8 @@ struct Write {
 }
 
 impl Gossip {
-    pub(super) fn new(judge: Rc<Judge>, kind: Kind, has_wrong_clocks: bool) -> Self {
-        Self {
-            judge,
-            kind,
-            has_wrong_clocks,
-            writes: RefCell::default(),
-            subscriptions: RefCell::default(),
-        }
+    pub(super) fn new(judge: Rc<Judge>, kind: Kind, setup: Setup) -> Self {
+        Self { judge, kind, setup, writes: RefCell::default(), subscriptions: RefCell::default() }
     }
 
     /// Returns the index of a new write.
@@ -92,9 +86,10 @@ impl Gossip {
 
         let index = self.begin(&user.machine);
         let topic = self.topic(index);
+        let client = user.limited(&self.judge);
         let written = match self.kind {
-            Kind::Message => user.limited().publish(&topic, index.to_string()).await,
-            Kind::Value => user.limited().set(&topic, index.to_string()).await,
+            Kind::Message => client.call(|it| it.publish(&topic, index.to_string())).await,
+            Kind::Value => client.call(|it| it.set(&topic, index.to_string())).await,
         };
 
         self.writes.borrow_mut()[index].answer = Answer::of(&topic, &written.map(drop));
@@ -144,7 +139,7 @@ impl Gossip {
             let Subscription { missed, seen, .. } = &mut *subscription.borrow_mut();
             match event {
                 Event::Missed(text) => {
-                    missed.extend(self.check_missed(&text).map(|origin| (origin, trace::now())));
+                    missed.insert(self.check_missed(&text), trace::now());
                 }
                 // The group has lost the value, which the audit judges.
                 Event::Message(message) if message.removed => _ = seen.remove(&message.topic),
@@ -159,13 +154,17 @@ impl Gossip {
         Ok(())
     }
 
-    /// Checks that the agent which a notice names can have taken messages with it, and returns it if so.
-    fn check_missed(&self, notice: &str) -> Option<String> {
-        let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
-        let origin = ended.into_iter().find(|it| notice.contains(&format!("published by {it} ")));
+    /// Checks that messages of the agent which a notice names can be gone, and returns that agent.
+    fn check_missed(&self, notice: &str) -> String {
+        let origin = notice.split(' ').skip_while(|word| *word != "by").nth(1).unwrap_or_default();
 
-        self.judge.fail_unless(origin.is_some().then_some(Excuse::OnlyCopyLost), notice);
-        origin
+        if self.setup.displaces_published() {
+            self.judge.count("gap of a subscriber at a tiny store");
+        } else {
+            let has_ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]).contains(origin);
+            self.judge.fail_unless(has_ended.then_some(Excuse::OnlyCopyLost), notice);
+        }
+        origin.into()
     }
 
     /// Checks a copy of a write, whose subscriber may have got an earlier one.
@@ -175,6 +174,11 @@ impl Gossip {
         copies.entry(copy).or_default().insert(machine.into(), trace::now());
 
         let Some(earlier) = earlier else { return };
+        // An id counts only as long as its message is stored.
+        if copy != earlier && self.may_be_displaced() {
+            return;
+        }
+
         let ends = [Fact::Stopped, Fact::Crashed];
         let is_forgotten =
             copies[&earlier].iter().all(|(machine, time)| self.has_since(*time, machine, &ends));
@@ -215,10 +219,15 @@ impl Gossip {
         let is_owed = |write: &Write| write.answer.is_confirmed_by(time) && !write.is_missed;
         (0..writes.len())
             .filter(|index| {
-                is_owed(&writes[*index])
-                    && (!stored.contains(index) || self.is_unseen(*index, user))
+                let is_gone = !stored.contains(index) && !self.may_be_displaced();
+                is_owed(&writes[*index]) && (is_gone || self.is_unseen(*index, user))
             })
             .collect()
+    }
+
+    /// Whether an agent need not store all writes. Its subscribers still have to get each, or hear that it is missing.
+    fn may_be_displaced(&self) -> bool {
+        self.kind == Kind::Message && self.setup.displaces_published()
     }
 
     fn is_unseen(&self, index: usize, user: &User) -> bool {
@@ -324,7 +333,7 @@ impl Gossip {
         let is_stored = write.readers.get(&user.machine).is_some_and(|read| *read > audit);
         let is_early = (start..start + audit.saturating_sub(start) / 5).contains(&write.began);
         let is_excused =
-            self.kind == Kind::Message && self.has_wrong_clocks && is_stored && is_early;
+            self.kind == Kind::Message && self.setup.has_wrong_clocks && is_stored && is_early;
         is_excused.then_some(Excuse::StartByWrongClock)
     }
 
@@ -337,7 +346,7 @@ impl Gossip {
         format!("{:?}/{index}", self.kind)
     }
 
-    fn pattern(&self) -> String {
+    pub(super) fn pattern(&self) -> String {
         format!("{:?}/*", self.kind)
     }
 }

@@ -58,7 +58,8 @@ impl Jobs {
 
     /// Returns the lock of a job that is due.
     async fn ask(&self, user: &mut User, name: &str) -> Option<Guard> {
-        match user.limited().job(name, Schedule::Every(PERIOD)).timezone("UTC").await {
+        let client = user.limited(&self.judge);
+        match client.lock_call(|it| it.job(name, Schedule::Every(PERIOD)).timezone("UTC")).await {
             Ok(Turn::Due(guard)) => return guard.check().is_ok().then_some(guard),
             Ok(_) => self.on_skip(name),
             Err(error) => _ = trace::note(format!("{name}: {error}")),

@@ -1,5 +1,6 @@
 //! Holders exclude each other, and their fencing tokens grow.
 
+mod breaks;
 mod loss;
 
 use super::{counter::Counter, user::User};
@@ -8,7 +9,7 @@ use crate::{
     judge::{Excuse, Fact, Judge},
     millis, secs, trace,
 };
-use roundelay_client::{Error, Guard};
+use roundelay_client::{Client, Guard, LockBuilder};
 use std::{
     cell::RefCell,
     collections::BTreeMap,
@@ -27,6 +28,7 @@ const PERMITS: u16 = 2;
 pub(super) struct Locks {
     judge: Rc<Judge>,
     by_name: RefCell<BTreeMap<&'static str, Lock>>,
+    breaks: RefCell<Vec<breaks::Break>>,
     setup: Setup,
     pub(super) counter: Counter,
 }
@@ -59,6 +61,7 @@ struct Holder {
     machine: String,
     request: Request,
     granted: Duration,
+    fence: u64,
     /// Whether its own agent has granted the lock.
     is_on_member: bool,
     slot: Option<u32>,
@@ -77,6 +80,7 @@ impl Locks {
             setup,
             judge,
             by_name: RefCell::default(),
+            breaks: RefCell::default(),
         }
     }
 
@@ -92,7 +96,7 @@ impl Locks {
 
     /// Takes the lock of the counter, and advances that if the fleet has values. Returns whether that has succeeded.
     pub(super) async fn count(&self, user: &mut User) -> bool {
-        let client = user.limited();
+        let client = user.limited(&self.judge);
         let dice = user.dice.fork();
 
         let work = async |guard: &Guard| {
@@ -109,7 +113,8 @@ impl Locks {
         work: impl AsyncFnOnce(&Guard) -> T,
     ) -> Option<T> {
         let Request { name, access, .. } = request;
-        let acquired = acquire(user, request).await;
+        let acquired = user.limited(&self.judge).lock_call(|client| request.call(client)).await;
+        let acquired = acquired.and_then(|guard| guard.check().map(|()| guard));
         trace::note(format!("lock {name}, {access:?}: {:?}", acquired.as_ref().map(Guard::fence)));
 
         let guard = acquired.ok()?;
@@ -133,7 +138,10 @@ impl Locks {
         let loss = tokio::select! {
             biased;
             error = guard.lost() => error.to_string(),
-            result = &mut work => return Some(result),
+            result = &mut work => {
+                self.check_not_broken(&holder);
+                return Some(result);
+            }
         };
         self.on_loss(&holder, &loss);
 
@@ -158,6 +166,7 @@ impl Locks {
             machine: machine.into(),
             request,
             granted: trace::now(),
+            fence,
             is_on_member: self.judge.is_member(machine),
             slot,
         });
@@ -168,7 +177,12 @@ impl Locks {
     }
 
     fn on_loss(&self, holder: &Holder, error: &str) {
-        let excuse = loss::excuse(&self.judge, holder, self.setup.has_key);
+        self.check_not_broken(holder);
+        if let Some((_, by)) = error.split_once("was broken by ") {
+            return self.on_broken(holder, by);
+        }
+
+        let excuse = loss::excuse(&self.judge, holder, self.setup);
         self.judge.fail_unless(excuse, format!("{}: {error}", holder.request.name));
     }
 
@@ -221,16 +235,17 @@ impl Locks {
     }
 }
 
-async fn acquire(user: &mut User, Request { name, access, ttl }: Request) -> Result<Guard, Error> {
-    let call = user.limited().lock(name);
-    let call = if let Some(ttl) = ttl { call.ttl(ttl) } else { call };
+impl Request {
+    fn call(self, client: &Client) -> LockBuilder {
+        let call = client.lock(self.name);
+        let call = if let Some(ttl) = self.ttl { call.ttl(ttl) } else { call };
 
-    let guard = match access {
-        Access::Exclusive => call.await?,
-        Access::Shared => call.shared().await?,
-        Access::Permit => call.permits(PERMITS).await?,
-    };
-    guard.check().map(|()| guard)
+        match self.access {
+            Access::Exclusive => call,
+            Access::Shared => call.shared(),
+            Access::Permit => call.permits(PERMITS),
+        }
+    }
 }
 
 mod tests;

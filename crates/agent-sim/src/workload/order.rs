@@ -7,7 +7,7 @@ use crate::{
     millis, secs, trace,
 };
 use futures_util::stream;
-use roundelay_client::{Error, Event, api::v1};
+use roundelay_client::{Client, Error, Event, api::v1};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
@@ -154,8 +154,10 @@ impl Order {
             }
         };
 
+        let displaced = self.last_displaced();
         for (index, message) in self.messages.borrow_mut().iter_mut().enumerate() {
-            if is_owed(message) && !read.contains(&index) {
+            let is_displaced = displaced.is_some() && message.position <= displaced;
+            if is_owed(message) && !read.contains(&index) && !is_displaced {
                 message.is_missed = true;
                 let text =
                     format!("the confirmed message {index} at {:?} is gone", message.position);
@@ -191,10 +193,12 @@ impl Order {
 
     async fn attempt(&self, user: &mut User, index: usize) -> Option<u64> {
         let has_id = self.messages.borrow()[index].has_id;
-        let call = user.limited().send(index.to_string());
-        let call = if has_id { call.id(&format!("id-{index}")) } else { call };
+        let send = |client: &Client| {
+            let call = client.send(index.to_string());
+            if has_id { call.id(&format!("id-{index}")) } else { call }
+        };
 
-        let sent = call.await.map(|sent| sent.position);
+        let sent = user.limited(&self.judge).call(send).await.map(|sent| sent.position);
         let answer = Answer::of(&format!("send {index}"), &sent);
         self.note_answer(index, answer);
         sent.ok().inspect(|position| self.check_position(index, *position))
@@ -264,16 +268,28 @@ impl Order {
             self.judge.fail_unless(self.judge.if_forgotten(), text);
         }
 
-        let message = &mut self.messages.borrow_mut()[index];
+        let first = *self.messages.borrow_mut()[index].position.get_or_insert(position);
+        let message = &self.messages.borrow()[index];
         if message.answer == Answer::Refused {
             self.judge.fail(format!("the refused message {index} is delivered"));
         }
 
-        let first = *message.position.get_or_insert(position);
-        if first != position {
+        if first != position && Some(first.min(position)) > self.last_displaced() {
             let text = format!("the message {index} is at the positions {first} and {position}");
             self.judge.fail_unless(self.excuse_repetition(message), text);
         }
+    }
+
+    /// Returns the last position that newer messages may have displaced from a tiny store, together with its id.
+    fn last_displaced(&self) -> Option<u64> {
+        let stored = self.setup.limits.ordered_messages? as u64;
+        let last = *self.positions.borrow().last_key_value()?.0;
+
+        // New messages and second copies can have positions that no client has heard of.
+        let messages = self.messages.borrow();
+        let recent = messages.iter().rev().take_while(|it| trace::now() < it.sent + AUDIT_MAX);
+        let under_way = recent.filter(|it| it.position.is_none() || it.is_repeated);
+        (last + under_way.count() as u64).checked_sub(stored)
     }
 
     fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {

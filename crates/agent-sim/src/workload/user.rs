@@ -1,12 +1,14 @@
 //! One program on a machine, and the answers that it can get.
 
+use super::limited::Limited;
 use crate::{
     dice::Dice,
     fleet::{Setup, connect},
+    judge::Judge,
     millis, secs, trace,
 };
 use roundelay_client::{Client, Error, ErrorKind, api::v1};
-use std::{fmt::Debug, ops::Range, time::Duration};
+use std::{fmt::Debug, ops::Range, rc::Rc, time::Duration};
 use tokio::time::sleep;
 
 /// The longest pause of a program, for each machine of the fleet. So fleets of all sizes get the same load.
@@ -36,8 +38,8 @@ impl User {
     }
 
     /// Returns the client with a time limit that a fault may or may not outlast.
-    pub(super) fn limited(&mut self) -> Client {
-        self.client.with_timeout(secs(self.dice.pick(&[2, 8, 20])))
+    pub(super) fn limited(&mut self, judge: &Rc<Judge>) -> Limited {
+        Limited::new(&self.client, secs(self.dice.pick(&[2, 8, 20])), judge)
     }
 
     /// Returns the size of a batch. Most are short, and some exceed one block.

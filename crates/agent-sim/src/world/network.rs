@@ -12,6 +12,7 @@ use std::{
     io::{self, ErrorKind},
     mem,
     net::{IpAddr, SocketAddr},
+    ops::Range,
     task::Waker,
     time::Duration,
 };
@@ -34,6 +35,8 @@ pub(crate) struct Network {
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     /// The share of the packets from and to each machine that get lost, in percent.
     losses: BTreeMap<IpAddr, usize>,
+    /// The times for which a lossy machine has stalled an open connection. The fleet takes them after each step.
+    pub(crate) stalls: Vec<(IpAddr, Range<Duration>)>,
     latency: Duration,
     dice: Dice,
     /// All ports and all ends of connections that have ever been open. Their indexes identify them.
@@ -65,6 +68,7 @@ impl Network {
             switched_on: BTreeSet::new(),
             cuts: BTreeSet::new(),
             losses: BTreeMap::new(),
+            stalls: Vec::new(),
             latency,
             dice,
             ports: Vec::new(),
@@ -154,8 +158,11 @@ impl Network {
 
         for id in busy {
             // TCP repeats all that is due together, so one draw decides for all of it.
-            if self.ends[id].is_due(now) && self.draw_loss(id) {
-                self.ends[id].lose_packet();
+            if self.ends[id].is_due(now)
+                && let Some(lossy) = self.draw_loss(id)
+            {
+                let stall = self.ends[id].lose_packet();
+                self.stalls.extend(stall.map(|time| (lossy, time)));
             }
 
             while self.ends[id].is_due(now) && self.transmit(id) {}
@@ -165,11 +172,15 @@ impl Network {
         }
     }
 
-    /// Returns whether the next packet of an end gets lost.
-    fn draw_loss(&mut self, id: usize) -> bool {
+    /// Returns the machine that loses the next packet of an end, if any does.
+    fn draw_loss(&mut self, id: usize) -> Option<IpAddr> {
         let hosts = [self.ends[id].owner.host, self.ends[id].remote_host()];
-        let mut losses = hosts.iter().filter_map(|host| self.losses.get(host));
-        hosts[0] != hosts[1] && losses.any(|percent| self.dice.below(100) < *percent)
+        if hosts[0] == hosts[1] {
+            return None;
+        }
+
+        let mut loses = |percent: &usize| self.dice.below(100) < *percent;
+        hosts.into_iter().find(|host| self.losses.get(host).is_some_and(&mut loses))
     }
 
     /// Tries to deliver the next segment of an end. Returns false if that has to wait.

@@ -9,7 +9,7 @@ use std::time::UNIX_EPOCH;
 
 /// Returns the checks with one message, which `n0` has published.
 fn published() -> Gossip {
-    let gossip = Gossip::new(Judge::of_three(), Kind::Message, false);
+    let gossip = Gossip::new(Judge::of_three(), Kind::Message, Setup::of(3));
     gossip.begin("n0");
     gossip
 }
@@ -67,7 +67,7 @@ fn audit_fails_without_a_confirmed_write() {
     fleet.start_all(&[0]);
 
     for kind in [Kind::Message, Kind::Value] {
-        let gossip = Gossip::new(Rc::clone(&fleet.judge), kind, false);
+        let gossip = Gossip::new(Rc::clone(&fleet.judge), kind, setup);
         let index = gossip.begin("n0");
         gossip.writes.borrow_mut()[index].answer = Answer::Confirmed(trace::now());
 

@@ -2,36 +2,41 @@
 
 use super::Holder;
 use crate::{
+    fleet::Setup,
     judge::{Entry, Excuse, Fact, Impairment, Judge},
+    manual::{DEFAULT_TTL, OUTAGE_MARGIN, REMOVAL, on_fastest_clock, on_slowest_clock},
     millis, secs, trace,
 };
 use std::time::Duration;
 
-const DEFAULT_TTL: Duration = secs(10);
 /// A lock stays ordinary if it is granted this close to a failure.
 const BEFORE_FAILURE: Duration = millis(500);
 const AFTER_FAILURE: Duration = millis(2000);
 /// The holder of an ordinary lock notices within a lease that its member is gone, by the slowest clock.
 const LEASE: Duration = millis(5600);
+/// A connection has failed if it is silent for this time.
+const SILENCE: Duration = secs(3);
 
 /// Returns the excuse for a loss that the holder has just noticed.
-pub(super) fn excuse(judge: &Judge, holder: &Holder, has_key: bool) -> Option<Excuse> {
+pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Excuse> {
     let machine = &holder.machine;
     let ttl = holder.request.ttl.unwrap_or(DEFAULT_TTL);
-    // The slowest clock counts the time to live from here.
-    let last_renewal = trace::now().saturating_sub(ttl * 10 / 9);
+    let last_renewal = trace::now().saturating_sub(on_slowest_clock(ttl));
 
-    // By default, a holder waits 7.75 s for a renewal. After an outage of 4 s, reconnecting and a view change can take the rest.
-    let is_cut_off = judge.time_cut_off(machine, last_renewal) >= ttl * 2 / 5;
-    let cannot_observe = !has_key && judge.has_hit(machine, last_renewal, &[Fact::Removed]);
+    let survived = ttl.saturating_sub(OUTAGE_MARGIN);
+    let survived = if setup.has_wrong_clocks { on_fastest_clock(survived) } else { survived };
+    let outage = judge.time_cut_off(machine, last_renewal);
+    let adds_up =
+        outage + REMOVAL > survived && has_other_member_failed(judge, machine, last_renewal);
+    let cannot_observe = !setup.has_key && judge.has_hit(machine, last_renewal, &[Fact::Removed]);
 
     let cases = [
-        (is_cut_off, Excuse::HolderCutOff),
+        (outage > survived, Excuse::HolderCutOff),
         (has_left(judge, holder), Excuse::AgentLeft),
         (is_ordinary(judge, holder) && has_lost_member(judge, holder), Excuse::NotYetAHold),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
-        (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
+        (adds_up || has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
         (has_repeated_failure(judge, last_renewal), Excuse::RepeatedFailure),
     ];
     let excuse = cases.into_iter().find_map(|(applies, excuse)| applies.then_some(excuse));
@@ -47,22 +52,35 @@ fn has_left(judge: &Judge, holder: &Holder) -> bool {
     entries.iter().rev().take_while(|it| !is_start(it)).any(|it| it.fact == Fact::AskedToLeave)
 }
 
-/// Whether the lock was granted around a failure, and the next view has not made it a hold since.
+/// Whether the lock was granted around a failure that keeps it from becoming a hold, and that has not ended since.
 fn is_ordinary(judge: &Judge, holder: &Holder) -> bool {
     let since = judge.since(holder.granted.saturating_sub(AFTER_FAILURE));
     let is_near = |it: &&Entry| it.fact.is_failure() && it.time <= holder.granted + BEFORE_FAILURE;
-    let Some(failure) = since.iter().rfind(is_near) else { return false };
 
-    let ordinary_from = failure.time.max(holder.granted);
-    let next_view = since.iter().find(|it| it.fact == Fact::NewView && it.time > ordinary_from);
-    holder.request.ttl.is_none() && next_view.is_none_or(|view| trace::now() <= view.time + LEASE)
+    let still_matters = |failure: &Entry| {
+        let began = failure.time.max(holder.granted);
+        let is_repair = |it: &Entry| it.fact == Fact::Healed && failure.fact != Fact::Crashed;
+        let is_end = |it: &&Entry| (it.fact == Fact::NewView || is_repair(it)) && it.time > began;
+
+        if failure.is_member {
+            since.iter().find(is_end).is_none_or(|end| trace::now() <= end.time + LEASE)
+        } else {
+            // No hold waits for an observer, except its own.
+            failure.machine == holder.machine && trace::now() <= began + LEASE
+        }
+    };
+    holder.request.ttl.is_none() && since.iter().filter(is_near).any(still_matters)
 }
 
 /// Whether the member that has granted the lock may have lost its place. The simulation does not know the member of an observer.
 fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
     let Holder { machine, granted, is_on_member, .. } = holder;
+    // An agent that cannot save ends its locks a moment before it exits.
+    let ends =
+        [Fact::Crashed, Fact::Removed, Fact::AskedToStop, Fact::Impaired(Impairment::FullDisk)];
+
     !is_on_member
-        || judge.has_hit(machine, *granted, &[Fact::Crashed, Fact::Removed, Fact::AskedToStop])
+        || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()
 }
 
@@ -78,19 +96,26 @@ fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {
     })
 }
 
+fn has_other_member_failed(judge: &Judge, machine: &str, since: Duration) -> bool {
+    judge
+        .since(since)
+        .iter()
+        .any(|it| it.fact.is_failure() && it.is_member && it.machine != machine)
+}
+
 fn has_two_other_failures(judge: &Judge, machine: &str, since: Duration) -> bool {
     let mut failures = judge.since(since);
     failures.retain(|entry| entry.fact.is_failure() && entry.machine != machine);
     failures.iter().any(|entry| entry.machine != failures[0].machine)
 }
 
-/// Whether a member has been losing packets since this time, or a fading link has been one of several failures.
+/// Whether the bad network of one member has broken or silenced at least two connections since this time.
 fn has_repeated_failure(judge: &Judge, since: Duration) -> bool {
-    let mut failures = judge.since(since);
-    failures.retain(|entry| entry.fact.is_failure());
-    let has_faded = failures.iter().any(|it| it.fact == Fact::Impaired(Impairment::Fading));
+    let mut faded = judge.since(since);
+    faded.retain(|entry| entry.fact == Fact::Impaired(Impairment::Fading));
 
-    let was_member = |it: &str| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]);
-    let lossy = judge.impaired_since(since, Impairment::PacketLoss);
-    (has_faded && failures.len() > 1) || lossy.iter().any(|machine| was_member(machine))
+    let mut failed = judge.stalls_since(since, SILENCE);
+    failed.extend(faded.into_iter().map(|entry| entry.machine));
+    failed.retain(|it| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]));
+    failed.iter().any(|one| failed.iter().filter(|other| *other == one).count() > 1)
 }

@@ -1,7 +1,7 @@
 //! Each check fails on a history that breaks its promise.
 
 use super::*;
-use crate::judge::Impairment;
+use crate::{judge::Impairment, workload::user::Answer};
 
 fn locks() -> Locks {
     Locks::new(Judge::of_three(), Setup::of(3))
@@ -38,17 +38,17 @@ fn token_that_does_not_grow_fails() {
 
 #[test]
 fn loss_fails_until_the_agent_was_away_for_long() {
-    for (request, enough) in [(WRITER, secs(5)), (SERVICE, secs(20))] {
+    for (request, survived) in [(WRITER, secs(7)), (SERVICE, secs(37))] {
         let locks = locks();
         let holder = locks.on_grant("n0", request, 1, None);
         trace::advance(secs(1));
         locks.judge.record("n0", Fact::Crashed);
 
-        trace::advance(enough / 2);
+        trace::advance(survived);
         locks.on_loss(&holder, "lost");
         locks.judge.expect_violation("lost");
 
-        trace::advance(enough / 2);
+        trace::advance(millis(10));
         locks.on_loss(&holder, "lost");
         locks.judge.expect_excuses(&[Excuse::HolderCutOff]);
     }
@@ -129,6 +129,23 @@ fn second_failure_has_to_hit_another_machine() {
 }
 
 #[test]
+fn removal_of_another_member_shortens_the_outage_that_a_holder_survives() {
+    let locks = locks();
+    let holder = locks.on_grant("n0", WRITER, 1, None);
+    trace::advance(secs(1));
+    locks.judge.record("n1", Fact::Crashed);
+    locks.judge.record("n0", Fact::Impaired(Impairment::Frozen));
+
+    trace::advance(secs(3));
+    locks.on_loss(&holder, "lost");
+    locks.judge.expect_violation("lost");
+
+    trace::advance(secs(1));
+    locks.on_loss(&holder, "lost");
+    locks.judge.expect_excuses(&[Excuse::SecondFailure]);
+}
+
+#[test]
 fn fading_machine_excuses_a_holder_only_with_its_second_link() {
     let link = ("n1", Fact::Impaired(Impairment::Fading));
     loss_after(&[], &[link, link], true).expect_excuses(&[Excuse::RepeatedFailure]);
@@ -136,9 +153,73 @@ fn fading_machine_excuses_a_holder_only_with_its_second_link() {
 }
 
 #[test]
-fn packet_loss_excuses_a_holder_only_while_it_hits_a_member() {
-    let loss = Fact::Impaired(Impairment::PacketLoss);
-    loss_after(&[("n1", loss)], &[], true).expect_excuses(&[Excuse::RepeatedFailure]);
-    loss_after(&[("n1", loss), ("n1", Fact::Healed)], &[], true).expect_violation("lost");
-    loss_after(&[("n3", loss)], &[], true).expect_violation("lost");
+fn packet_loss_excuses_a_holder_only_if_it_silences_a_member_twice() {
+    let loss_after_stalls = |machine, stalls: &[u64]| {
+        let locks = locks();
+        let holder = locks.on_grant("n0", WRITER, 1, None);
+        trace::advance(secs(1));
+        locks.judge.record(machine, Fact::Impaired(Impairment::PacketLoss));
+
+        for seconds in stalls {
+            locks.judge.record_stall(machine, trace::now()..trace::now() + secs(*seconds));
+            trace::advance(secs(*seconds));
+        }
+        locks.on_loss(&holder, "lost");
+        locks.judge
+    };
+
+    loss_after_stalls("n1", &[3, 3]).expect_excuses(&[Excuse::RepeatedFailure]);
+    loss_after_stalls("n1", &[1, 1, 6]).expect_violation("lost");
+    loss_after_stalls("n3", &[3, 3]).expect_violation("lost");
+}
+
+#[test]
+fn crash_of_an_observer_excuses_only_its_own_new_holders_and_only_for_a_lease() {
+    let locks = locks();
+    locks.judge.record("n3", Fact::Started);
+    trace::advance(secs(20));
+    let [own, other] = [("n3", 1), ("n0", 2)].map(|(at, it)| locks.on_grant(at, READER, it, None));
+    locks.judge.record("n3", Fact::Crashed);
+    locks.judge.record("n3", Fact::Started);
+    locks.judge.record("n0", Fact::AskedToStop);
+
+    locks.on_loss(&own, "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&other, "lost");
+    locks.judge.expect_violation("lost");
+
+    trace::advance(secs(6));
+    locks.on_loss(&own, "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
+fn break_stops_only_holders_of_its_lock_that_overlap() {
+    let locks = locks();
+    let reason = format!("it was broken by {} on n1", locks.begin_break("file"));
+    let stop = |request, fence| locks.on_loss(&locks.on_grant("n0", request, fence, None), &reason);
+
+    stop(READER, 1);
+    stop(READER, 2);
+    locks.judge.expect_excuses(&[]);
+
+    stop(WRITER, 3);
+    locks.judge.expect_violation("successive holders of file");
+    stop(SERVICE, 1);
+    locks.judge.expect_violation("without a call");
+}
+
+#[test]
+fn holder_that_outlasts_a_confirmed_break_fails() {
+    let locks = locks();
+    let holder = locks.on_grant("n0", WRITER, 1, None);
+    locks.end_break(locks.begin_break("file"), Answer::Confirmed(trace::now()));
+
+    trace::advance(secs(10));
+    locks.check_not_broken(&holder);
+    locks.judge.expect_excuses(&[]);
+
+    trace::advance(secs(2));
+    locks.check_not_broken(&holder);
+    locks.judge.expect_violation("has outlasted a break");
 }

@@ -6,6 +6,7 @@ use std::{
     collections::VecDeque,
     io::{self, ErrorKind, IoSlice},
     net::{IpAddr, SocketAddr},
+    ops::Range,
     task::{Context, Poll, Waker, ready},
     time::Duration,
 };
@@ -137,10 +138,13 @@ impl End {
         self.retry_later(RETRY_MIN);
     }
 
-    /// Stalls the connection, because its next packet has got lost.
-    pub(super) fn lose_packet(&mut self) {
+    /// Stalls the connection, because its next packet has got lost. If it is open, returns the time of its silence.
+    pub(super) fn lose_packet(&mut self) -> Option<Range<Duration>> {
+        let (due, _) = self.outgoing[0];
         let is_handshake = matches!(self.outgoing[0], (_, Segment::Open));
         self.retry_later(if is_handshake { HANDSHAKE_RETRY_MIN } else { RETRY_MIN });
+
+        (!is_handshake).then_some(due..self.retry_at)
     }
 
     /// Doubles the pause before the next retransmission, or gives up.

@@ -1,0 +1,77 @@
+//! A call ends within its time limit, whatever happens to its agent.
+
+use crate::{judge::Judge, manual::ANSWER_MARGIN, millis};
+use roundelay_client::Client;
+use std::{pin::pin, rc::Rc, time::Duration};
+use tokio::time::timeout;
+
+/// Timers have whole milliseconds.
+const ROUNDING: Duration = millis(10);
+
+/// A client with a time limit.
+pub(super) struct Limited {
+    client: Client,
+    limit: Duration,
+    judge: Rc<Judge>,
+}
+
+impl Limited {
+    pub(super) fn new(client: &Client, limit: Duration, judge: &Rc<Judge>) -> Self {
+        Self { client: client.with_timeout(limit), limit, judge: Rc::clone(judge) }
+    }
+
+    pub(super) async fn call<'a, F: IntoFuture>(
+        &'a self,
+        call: impl FnOnce(&'a Client) -> F,
+    ) -> F::Output {
+        self.within(self.limit, call(&self.client)).await
+    }
+
+    /// Like [`Self::call`], for a call about a lock, which gives the agent more time for its answer.
+    pub(super) async fn lock_call<'a, F: IntoFuture>(
+        &'a self,
+        call: impl FnOnce(&'a Client) -> F,
+    ) -> F::Output {
+        self.within(self.limit + ANSWER_MARGIN, call(&self.client)).await
+    }
+
+    async fn within<F: IntoFuture>(&self, time: Duration, call: F) -> F::Output {
+        self.judge.count("checked: limit of a call");
+        let mut call = pin!(call.into_future());
+        if let Ok(answer) = timeout(time + ROUNDING, &mut call).await {
+            return answer;
+        }
+
+        self.judge
+            .fail(format!("a call with a limit of {:?} takes more than {time:?}", self.limit));
+        call.await
+    }
+}
+
+mod tests {
+    use super::*;
+    use crate::{
+        dice::Dice,
+        fleet::{Fleet, Setup},
+        secs,
+    };
+    use tokio::time::sleep;
+
+    #[test]
+    fn only_a_call_about_a_lock_may_outlast_its_limit() {
+        let mut fleet = Fleet::new(Setup::of(1), Dice::new(0));
+        fleet.start(0);
+
+        let judge = Rc::clone(&fleet.judge);
+        fleet.call(0, async move |client| {
+            let limited = Limited::new(&client, secs(1), &judge);
+            limited.lock_call(|_| sleep(secs(4))).await;
+            judge.expect_excuses(&[]);
+
+            limited.lock_call(|_| sleep(secs(5))).await;
+            judge.expect_violation("takes more than 4s");
+            limited.call(|_| sleep(secs(2))).await;
+            judge.expect_violation("takes more than 1s");
+        });
+    }
+}
