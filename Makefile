@@ -66,7 +66,7 @@ TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
 THREADS ?= 8
 
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms check-arm64 instructions
-.PHONY: test-basics test-python-basics test-released-python sim-agents-short
+.PHONY: build-short-tests test-basics test-python-basics test-released-python sim-agents-short
 .PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
 .PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
@@ -77,7 +77,7 @@ help:                                ## this list
 check: fmt clippy test-units sim-short ## format, lints, step tests and a short simulation; starts no agent
 
 # The steps of `make test`. `.ci/steps` explains the three lists.
-FIRST = build-tests+python-if-possible
+FIRST = build-short-tests+python-if-possible
 WAITING = test-units+sim-short test-basics+test-python-basics+sim-agents-short
 # At its low priority, this list would starve on a busy machine. So only CI uses it.
 COMPUTING =
@@ -95,7 +95,8 @@ ci: export SWEEP = 1500..3000
 # Cargo locks the directory of a profile, so steps that run side by side have different ones.
 ci ci-full: FIRST = fmt clippy+$(or $(INSTALL_TOOLS),python-if-possible) build-tests+lecture-if-possible \
   doc+deny+lint-python before+lint-browser
-ci ci-full: WAITING += test-docs test-processes+test-python test-dashboard+test-released-python test-lecture+test-bench demo fleet
+# These steps include the tests of the short ones.
+ci ci-full: WAITING = test-units test-docs test-processes+test-python test-dashboard+test-released-python test-lecture+test-bench demo fleet
 ci ci-full: COMPUTING = test-simulator+instructions test-agents sim platforms
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
@@ -113,6 +114,10 @@ ci-tools:
 # This includes the program as the tests use it, with debug assertions.
 build-tests:
 	$(TEST) --no-run
+
+# `make test` needs no other test program.
+build-short-tests:
+	$(TEST) --no-run --lib --test it --test simulator --test agents
 
 python-env:                          ## a Python environment with the tools of the tests and the linters
 	@cmp -s python/requirements-dev.txt '$(PYTHON_ENV)/ready' || { rm -f '$(PYTHON_ENV)/ready' && \
@@ -142,13 +147,15 @@ test-agents:                         ## whole agents in virtual time: the script
 sim-short:
 	$(call run_tests,--test simulator) golden nodes_join_a_group_of_one
 
+SHORT_SCRIPTS = call_limits locks partitions power promptness rotation timeouts under_lock witness
+
 sim-agents-short:
-	$(call run_tests,--test agents) ::tests:: scripts::partitions:: scripts::power:: power_cut_follows_force
+	$(call run_tests,--test agents) ::tests:: $(SHORT_SCRIPTS:%=scripts::%::) power_cut_follows_force
 
 test-basics:                         ## each algorithm, the agent and the Rust client, with real processes
 	$(call run_tests,--test it) --test-threads $(THREADS) tokenring:: gossip:: multicast:: agent:: client:: locks:: order::
 
-test-python-basics: python-if-possible build-tests ## locks and messages with the Python client
+test-python-basics: python-if-possible build-short-tests ## locks and messages with the Python client
 	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) python/tests/test_lock.py python/tests/test_messages.py
 
 test-processes:                      ## the library, the agent and all commands, with real sockets and processes
@@ -172,7 +179,7 @@ test-bench: python-if-possible build-tests ## the driver and the probes of `make
 	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
 
 test-older: BEFORE = $(RELEASES)
-test-older: before python-env build-tests ## groups and clients with the programs of 0.1.0 and 0.1.1
+test-older: before python-env build-tests ## groups and clients with the programs of the releases before the newest
 	@$(require_before)
 	$(call run_tests,--test it) --ignored older_release
 	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) $(PYTHON_TESTS) -m older_release
@@ -222,7 +229,7 @@ lint-browser:                        ## the linter and the type checker for the 
 # A check runs no code, so the C library need not be optimized.
 cross_check = $(call cross,check,$(1),--target-dir '$(TARGET_DIR)/platforms' --config profile.dev.package.aws-lc-sys.opt-level=0 $(2))
 
-platforms:                           ## checks the code for macOS on arm64, the library for FreeBSD, and the release workflow
+platforms:                           ## checks the code for macOS on arm64, the library for FreeBSD, and the workflows
 	@$(call with_tool,actionlint) $(CROSS) actionlint
 	@$(call with_tool,cargo-zigbuild) $(call cross_check,aarch64-apple-darwin) && \
 	  $(call cross_check,x86_64-unknown-freebsd,--package roundelay --no-default-features --features 'disk recording')
