@@ -346,9 +346,10 @@ impl Fleet {
     }
 
     fn report_stalls(&self) {
-        for (ip, time) in self.world.network().stalls.drain(..) {
-            let host = self.hosts.iter().find(|host| host.machine.ip == ip).unwrap();
-            self.judge.record_stall(&host.machine.name, time);
+        let name = |ip| &self.hosts.iter().find(|host| host.machine.ip == ip).unwrap().machine.name;
+
+        for ([lossy, peer], time) in self.world.network().stalls.drain(..) {
+            self.judge.record_stall(name(lossy), name(peer), time);
         }
     }
 

@@ -7,6 +7,7 @@ mod excuse;
 mod fact;
 mod machines;
 mod members;
+mod outages;
 pub(crate) mod testing;
 mod trio;
 mod witness;
@@ -53,8 +54,8 @@ pub(crate) struct Judge {
     entries: RefCell<Vec<Entry>>,
     /// The machines that have reached the majority, from each time on.
     connected: RefCell<Vec<(Duration, BTreeSet<String>)>>,
-    /// The end of each stall that lost packets have caused, by machine and start.
-    stalls: RefCell<BTreeMap<(String, Duration), Duration>>,
+    /// The times in which lost packets have stalled a connection, by lossy machine and peer.
+    stalls: RefCell<BTreeMap<[String; 2], Vec<Range<Duration>>>>,
     /// The last time when the fleet was whole, and all machines had all data.
     round_began: Cell<Duration>,
     outcome: RefCell<Outcome>,
@@ -97,10 +98,6 @@ impl Judge {
     pub(crate) fn record_cut(&self, one: &str, other: &str) {
         self.members().machines.on_cut(one, other);
         self.note_consequences();
-    }
-
-    pub(crate) fn record_stall(&self, machine: &str, time: Range<Duration>) {
-        self.stalls.borrow_mut().insert((machine.into(), time.start), time.end);
     }
 
     pub(crate) fn record_heal(&self) {
@@ -155,15 +152,6 @@ impl Judge {
         self.members.borrow().view
     }
 
-    /// Returns a machine for each time since this one that its lost packets have silenced a connection for so long.
-    pub(crate) fn stalls_since(&self, time: Duration, silence: Duration) -> Vec<String> {
-        let stalls = self.stalls.borrow();
-        let long = stalls.iter().filter(|((_, start), end)| {
-            **end > time && *start + silence <= trace::now().min(**end)
-        });
-        long.map(|((machine, _), _)| machine.clone()).collect()
-    }
-
     /// Whether an agent has run since this time, and has been in reach during the whole round.
     pub(crate) fn has_connected_agent(&self, since: Duration) -> bool {
         use Impairment::{CutOff, Fading, FarEnd, Frozen, PacketLoss};
@@ -171,20 +159,6 @@ impl Judge {
         let unreachable =
             self.machines(&[CutOff, FarEnd, Fading, PacketLoss, Frozen].map(Fact::Impaired));
         !self.members.borrow().machines.running_since(since).is_subset(&unreachable)
-    }
-
-    /// Returns for how long the agent of a machine has reached no member of a majority, since this time.
-    pub(crate) fn time_cut_off(&self, machine: &str, since: Duration) -> Duration {
-        let mut total = Duration::ZERO;
-        let mut end = trace::now();
-
-        for (start, connected) in self.connected.borrow().iter().rev() {
-            if !connected.contains(machine) {
-                total += end.saturating_sub(since.max(*start));
-            }
-            end = *start;
-        }
-        total
     }
 
     /// Returns the machines on which the group has to work now, whatever has hit the others.

@@ -14,7 +14,7 @@ pub(crate) const FAILOVER: Duration = millis(12_200);
 
 /// "When the agent is away" in `docs/scripts.md`: the wait of a call without a time limit.
 pub(crate) const RESTART_MAX: Duration = secs(30);
-/// The time that a call about a lock gives the agent beyond its limit.
+/// The time that a request for a lock gives the agent beyond its limit.
 pub(crate) const ANSWER_MARGIN: Duration = secs(3);
 
 /// Returns the true time in which the slowest permitted clock counts this one.

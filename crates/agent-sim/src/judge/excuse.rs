@@ -30,8 +30,7 @@ pub(crate) enum Excuse {
     AgentLeft,
     /// A holder has lost a lock that it had got around a failure, together with the member that had granted it.
     NotYetAHold,
-    /// A holder has lost its lock, because two other machines have failed within its time to live, or one beside an outage
-    /// of its own agent.
+    /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,
     /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
     RepeatedFailure,
@@ -66,9 +65,9 @@ impl Excuse {
             Self::HolderCutOff | Self::MessagesNotOnDisk => 48,
             Self::AnnouncedLoss | Self::GroupForgotten => 20,
             Self::NeedsForce | Self::AgentLeft | Self::NotYetAHold => 13,
-            Self::DisksLost | Self::SecondFailure | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
+            Self::DisksLost | Self::OnlyCopyLost | Self::HolderOnBadDisk => 6,
             Self::ViewOfTwo => 4,
-            Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
+            Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
             Self::ViewHadShrunk
             | Self::AddedDuringPartition
             | Self::SilentObserver

@@ -71,7 +71,9 @@ impl Members {
             self.before_two = self.names.clone();
         }
 
-        if self.of_round.len() > 3 && !names.is_disjoint(&self.machines.with_bad_network()) {
+        if self.names.len() + self.pushed_out.len() > 3
+            && !names.is_disjoint(&self.machines.with_bad_network())
+        {
             self.pushed_out.extend(&removed & &self.machines.healthy());
         }
         self.pushed_out = &self.pushed_out - &names;
@@ -197,7 +199,8 @@ impl Members {
             return Some(Excuse::ViewOfTwo);
         }
 
-        let needs_sick = !self.names.is_disjoint(&self.machines.with_bad_network());
+        let needs_sick =
+            majority.is_empty() && !self.names.is_disjoint(&self.machines.with_bad_network());
         if is_left_behind && needs_sick && !self.pushed_out.is_empty() {
             return Some(Excuse::ViewHadShrunk);
         }

@@ -71,10 +71,16 @@ fn call_waits_for_an_absent_or_frozen_agent_until_its_limit() {
 }
 
 #[test]
-fn call_without_a_majority_ends_by_its_limit() {
-    expect_times(&CALLS, Fleet::isolate, Some(LIMIT), |call| {
-        Duration::ZERO..=LIMIT + call.margin()
-    });
+fn call_that_needs_other_machines_waits_for_them_until_its_limit() {
+    let calls =
+        [Call::Lock, Call::Job, Call::Acquire, Call::Send, Call::SetUnderLock, Call::GetUnderLock];
+    expect_times(&calls, Fleet::isolate, Some(LIMIT), |call| LIMIT..=LIMIT + call.margin());
+}
+
+#[test]
+fn other_call_without_a_majority_fails_by_its_limit() {
+    let calls = [Call::Renew, Call::Release, Call::Break, Call::Get, Call::Jobs, Call::Pause];
+    expect_times(&calls, Fleet::isolate, Some(LIMIT), |_| Duration::ZERO..=LIMIT);
 }
 
 #[test]
@@ -95,7 +101,7 @@ fn values_under_a_lock_wait_for_a_majority_for_30_to_40_seconds() {
     expect_times(&UNDER_LOCK, Fleet::isolate, None, |_| secs(30)..=secs(40));
 }
 
-/// Makes the calls on a member and on an observer after a fault of their agents, and checks how long each takes.
+/// Makes the calls on a member and on an observer after a fault of their agents, and checks when each fails.
 fn expect_times(
     calls: &[Call],
     fault: fn(&mut Fleet, usize),
@@ -147,6 +153,7 @@ impl Call {
             let client = limit.map_or(client.clone(), |limit| client.with_timeout(limit));
             let result = self.run(&client, &name, &hold.id).await;
             trace::note(format!("{self:?}: {result:?}"));
+            assert!(result.is_err(), "{self:?} succeeds");
             start.elapsed()
         })
     }

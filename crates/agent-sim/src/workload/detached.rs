@@ -44,7 +44,7 @@ impl Detached {
     }
 
     async fn release(&self, user: &mut User, hold: Hold) {
-        let released = user.limited(&self.judge).lock_call(|it| it.release(NAME, &hold.id)).await;
+        let released = user.limited(&self.judge).call(|it| it.release(NAME, &hold.id)).await;
         trace::note(format!("release {NAME}: {released:?}"));
 
         if released.is_err_and(|error| error.kind() == ErrorKind::Lost) {

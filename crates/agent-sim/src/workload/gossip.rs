@@ -22,6 +22,8 @@ const AUDIT_MAX: Duration = secs(40);
 const AUDIT_MIN: Duration = secs(3);
 /// A client hears of its agent a moment late.
 const CLIENT_DELAY: Duration = secs(1);
+/// Fewer messages than this cannot fill a tiny store, even together with the values of the same time.
+const TINY_STORE_MIN: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -170,12 +172,13 @@ impl Gossip {
     /// Checks a copy of a write, whose subscriber may have got an earlier one.
     fn on_copy(&self, machine: &str, index: usize, copy: SystemTime, earlier: Option<SystemTime>) {
         self.note_read(index, machine);
+        let may_be_displaced = self.may_be_displaced(index);
         let copies = &mut self.writes.borrow_mut()[index].copies;
         copies.entry(copy).or_default().insert(machine.into(), trace::now());
 
         let Some(earlier) = earlier else { return };
         // An id counts only as long as its message is stored.
-        if copy != earlier && self.may_be_displaced() {
+        if copy != earlier && may_be_displaced {
             return;
         }
 
@@ -219,15 +222,16 @@ impl Gossip {
         let is_owed = |write: &Write| write.answer.is_confirmed_by(time) && !write.is_missed;
         (0..writes.len())
             .filter(|index| {
-                let is_gone = !stored.contains(index) && !self.may_be_displaced();
+                let is_gone = !stored.contains(index) && !self.may_be_displaced(*index);
                 is_owed(&writes[*index]) && (is_gone || self.is_unseen(*index, user))
             })
             .collect()
     }
 
-    /// Whether an agent need not store all writes. Its subscribers still have to get each, or hear that it is missing.
-    fn may_be_displaced(&self) -> bool {
-        self.kind == Kind::Message && self.setup.displaces_published()
+    /// Whether an agent need no longer store a write. Its subscribers still have to get it, or hear that it is missing.
+    fn may_be_displaced(&self, index: usize) -> bool {
+        let is_old = index + TINY_STORE_MIN < self.writes.borrow().len();
+        self.kind == Kind::Message && self.setup.displaces_published() && is_old
     }
 
     fn is_unseen(&self, index: usize, user: &User) -> bool {

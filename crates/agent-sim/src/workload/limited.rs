@@ -27,7 +27,7 @@ impl Limited {
         self.within(self.limit, call(&self.client)).await
     }
 
-    /// Like [`Self::call`], for a call about a lock, which gives the agent more time for its answer.
+    /// Like [`Self::call`], for a request for a lock, which gives the agent more time for its answer.
     pub(super) async fn lock_call<'a, F: IntoFuture>(
         &'a self,
         call: impl FnOnce(&'a Client) -> F,
@@ -58,7 +58,7 @@ mod tests {
     use tokio::time::sleep;
 
     #[test]
-    fn only_a_call_about_a_lock_may_outlast_its_limit() {
+    fn only_a_request_for_a_lock_may_outlast_its_limit() {
         let mut fleet = Fleet::new(Setup::of(1), Dice::new(0));
         fleet.start(0);
 

@@ -35,8 +35,8 @@ pub(crate) struct Network {
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     /// The share of the packets from and to each machine that get lost, in percent.
     losses: BTreeMap<IpAddr, usize>,
-    /// The times for which a lossy machine has stalled an open connection. The fleet takes them after each step.
-    pub(crate) stalls: Vec<(IpAddr, Range<Duration>)>,
+    /// The times for which a lossy machine has stalled an open connection to a peer. The fleet takes them after each step.
+    pub(crate) stalls: Vec<([IpAddr; 2], Range<Duration>)>,
     latency: Duration,
     dice: Dice,
     /// All ports and all ends of connections that have ever been open. Their indexes identify them.
@@ -159,10 +159,10 @@ impl Network {
         for id in busy {
             // TCP repeats all that is due together, so one draw decides for all of it.
             if self.ends[id].is_due(now)
-                && let Some(lossy) = self.draw_loss(id)
+                && let Some(link) = self.draw_loss(id)
             {
                 let stall = self.ends[id].lose_packet();
-                self.stalls.extend(stall.map(|time| (lossy, time)));
+                self.stalls.extend(stall.map(|time| (link, time)));
             }
 
             while self.ends[id].is_due(now) && self.transmit(id) {}
@@ -172,15 +172,17 @@ impl Network {
         }
     }
 
-    /// Returns the machine that loses the next packet of an end, if any does.
-    fn draw_loss(&mut self, id: usize) -> Option<IpAddr> {
-        let hosts = [self.ends[id].owner.host, self.ends[id].remote_host()];
-        if hosts[0] == hosts[1] {
+    /// Returns the machine that loses the next packet of an end, if any does, and its peer.
+    fn draw_loss(&mut self, id: usize) -> Option<[IpAddr; 2]> {
+        let [one, other] = [self.ends[id].owner.host, self.ends[id].remote_host()];
+        if one == other {
             return None;
         }
 
         let mut loses = |percent: &usize| self.dice.below(100) < *percent;
-        hosts.into_iter().find(|host| self.losses.get(host).is_some_and(&mut loses))
+        [[one, other], [other, one]]
+            .into_iter()
+            .find(|[host, _]| self.losses.get(host).is_some_and(&mut loses))
     }
 
     /// Tries to deliver the next segment of an end. Returns false if that has to wait.

@@ -27,7 +27,7 @@ impl Locks {
         let lock = user.dice.pick(&taken);
         let index = self.begin_break(lock);
         let client = user.limited(&self.judge);
-        let broken = client.lock_call(|it| it.break_lock(lock).by(&index.to_string())).await;
+        let broken = client.call(|it| it.break_lock(lock).by(&index.to_string())).await;
 
         self.end_break(index, Answer::of(&format!("break {index} of {lock}"), &broken));
     }

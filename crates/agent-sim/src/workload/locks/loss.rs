@@ -4,18 +4,16 @@ use super::Holder;
 use crate::{
     fleet::Setup,
     judge::{Entry, Excuse, Fact, Impairment, Judge},
-    manual::{DEFAULT_TTL, OUTAGE_MARGIN, REMOVAL, on_fastest_clock, on_slowest_clock},
-    millis, secs, trace,
+    manual::{DEFAULT_TTL, OUTAGE_MARGIN, on_fastest_clock, on_slowest_clock},
+    millis, trace,
 };
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 /// A lock stays ordinary if it is granted this close to a failure.
 const BEFORE_FAILURE: Duration = millis(500);
 const AFTER_FAILURE: Duration = millis(2000);
 /// The holder of an ordinary lock notices within a lease that its member is gone, by the slowest clock.
 const LEASE: Duration = millis(5600);
-/// A connection has failed if it is silent for this time.
-const SILENCE: Duration = secs(3);
 
 /// Returns the excuse for a loss that the holder has just noticed.
 pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Excuse> {
@@ -25,9 +23,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
 
     let survived = ttl.saturating_sub(OUTAGE_MARGIN);
     let survived = if setup.has_wrong_clocks { on_fastest_clock(survived) } else { survived };
-    let outage = judge.time_cut_off(machine, last_renewal);
-    let adds_up =
-        outage + REMOVAL > survived && has_other_member_failed(judge, machine, last_renewal);
+    let outage = judge.longest_outage(machine, last_renewal);
     let cannot_observe = !setup.has_key && judge.has_hit(machine, last_renewal, &[Fact::Removed]);
 
     let cases = [
@@ -36,8 +32,8 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (is_ordinary(judge, holder) && has_lost_member(judge, holder), Excuse::NotYetAHold),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
-        (adds_up || has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
-        (has_repeated_failure(judge, last_renewal), Excuse::RepeatedFailure),
+        (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
+        (has_repeated_failure(judge, machine, last_renewal), Excuse::RepeatedFailure),
     ];
     let excuse = cases.into_iter().find_map(|(applies, excuse)| applies.then_some(excuse));
     excuse.or(judge.if_disks_lost(holder.granted))
@@ -96,26 +92,22 @@ fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {
     })
 }
 
-fn has_other_member_failed(judge: &Judge, machine: &str, since: Duration) -> bool {
-    judge
-        .since(since)
-        .iter()
-        .any(|it| it.fact.is_failure() && it.is_member && it.machine != machine)
-}
-
 fn has_two_other_failures(judge: &Judge, machine: &str, since: Duration) -> bool {
     let mut failures = judge.since(since);
     failures.retain(|entry| entry.fact.is_failure() && entry.machine != machine);
     failures.iter().any(|entry| entry.machine != failures[0].machine)
 }
 
-/// Whether the bad network of one member has broken or silenced at least two connections since this time.
-fn has_repeated_failure(judge: &Judge, since: Duration) -> bool {
+/// Whether the bad network of one member has broken or silenced its links at least twice since this time.
+fn has_repeated_failure(judge: &Judge, holder: &str, since: Duration) -> bool {
+    let was_member = |it: &str| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]);
+
+    let mut silences = judge.silences(since);
+    silences.retain(|[_, peer]| peer == holder || was_member(peer));
     let mut faded = judge.since(since);
     faded.retain(|entry| entry.fact == Fact::Impaired(Impairment::Fading));
 
-    let mut failed = judge.stalls_since(since, SILENCE);
-    failed.extend(faded.into_iter().map(|entry| entry.machine));
-    failed.retain(|it| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]));
-    failed.iter().any(|one| failed.iter().filter(|other| *other == one).count() > 1)
+    let failed = silences.iter().map(|[lossy, _]| lossy).chain(faded.iter().map(|it| &it.machine));
+    let mut seen = BTreeSet::new();
+    failed.filter(|it| was_member(it)).any(|member| !seen.insert(member))
 }

@@ -129,23 +129,6 @@ fn second_failure_has_to_hit_another_machine() {
 }
 
 #[test]
-fn removal_of_another_member_shortens_the_outage_that_a_holder_survives() {
-    let locks = locks();
-    let holder = locks.on_grant("n0", WRITER, 1, None);
-    trace::advance(secs(1));
-    locks.judge.record("n1", Fact::Crashed);
-    locks.judge.record("n0", Fact::Impaired(Impairment::Frozen));
-
-    trace::advance(secs(3));
-    locks.on_loss(&holder, "lost");
-    locks.judge.expect_violation("lost");
-
-    trace::advance(secs(1));
-    locks.on_loss(&holder, "lost");
-    locks.judge.expect_excuses(&[Excuse::SecondFailure]);
-}
-
-#[test]
 fn fading_machine_excuses_a_holder_only_with_its_second_link() {
     let link = ("n1", Fact::Impaired(Impairment::Fading));
     loss_after(&[], &[link, link], true).expect_excuses(&[Excuse::RepeatedFailure]);
@@ -161,7 +144,7 @@ fn packet_loss_excuses_a_holder_only_if_it_silences_a_member_twice() {
         locks.judge.record(machine, Fact::Impaired(Impairment::PacketLoss));
 
         for seconds in stalls {
-            locks.judge.record_stall(machine, trace::now()..trace::now() + secs(*seconds));
+            locks.judge.record_stall(machine, "n2", trace::now()..trace::now() + secs(*seconds));
             trace::advance(secs(*seconds));
         }
         locks.on_loss(&holder, "lost");

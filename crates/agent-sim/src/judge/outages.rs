@@ -1,0 +1,123 @@
+//! The times in which a machine could not renew its holds, as "Outages" in `docs/lock-rules.md` defines them.
+
+use super::{Entry, Fact, Impairment, Judge};
+use crate::{manual::REMOVAL, secs, trace};
+use std::{ops::Range, time::Duration};
+
+/// Two outages count as one unless the agent has this time between them, to reconnect and to renew.
+const RECOVERY: Duration = secs(2);
+/// A connection has failed if it is silent for this time.
+const SILENCE: Duration = secs(3);
+
+impl Judge {
+    pub(crate) fn record_stall(&self, lossy: &str, peer: &str, time: Range<Duration>) {
+        self.stalls.borrow_mut().entry([lossy.into(), peer.into()]).or_default().push(time);
+    }
+
+    /// Returns the lossy machine and its peer for each time since this one that the link between them has failed.
+    pub(crate) fn silences(&self, since: Duration) -> Vec<[String; 2]> {
+        let is_failure = |it: &&Range<Duration>| {
+            it.end > since && it.start + SILENCE <= it.end.min(trace::now())
+        };
+
+        let mut silences = Vec::new();
+        for (link, stalls) in &*self.stalls.borrow() {
+            let failures = joined(stalls.iter().filter(is_failure).cloned(), Duration::ZERO);
+            silences.extend(failures.iter().map(|_| link.clone()));
+        }
+        silences
+    }
+
+    /// Returns for how long the agent of a machine has reached no member of a majority, since this time.
+    pub(crate) fn time_cut_off(&self, machine: &str, since: Duration) -> Duration {
+        self.cut_offs(machine).iter().map(|time| length_since(time, since)).sum()
+    }
+
+    pub(crate) fn longest_outage(&self, machine: &str, since: Duration) -> Duration {
+        let times = self.cut_offs(machine).into_iter().chain(self.removals(machine));
+        let outages = joined(times, RECOVERY);
+        outages.iter().map(|time| length_since(time, since)).max().unwrap_or_default()
+    }
+
+    fn cut_offs(&self, machine: &str) -> Vec<Range<Duration>> {
+        let mut times = Vec::new();
+        let mut end = trace::now();
+
+        for (start, connected) in self.connected.borrow().iter().rev() {
+            if !connected.contains(machine) {
+                times.push(*start..end);
+            }
+            end = *start;
+        }
+        times
+    }
+
+    /// Returns the times in which the group has waited for another member that had gone silent.
+    fn removals(&self, machine: &str) -> Vec<Range<Duration>> {
+        let entries = self.entries.borrow();
+        let goes_silent = |it: &&Entry| {
+            let is_disk =
+                matches!(it.fact, Fact::Impaired(Impairment::SlowDisk | Impairment::FullDisk));
+            it.fact.is_failure() && !is_disk && it.is_member && it.machine != machine
+        };
+
+        let wait = |failure: &Entry| {
+            let removal =
+                entries.iter().find(|it| it.fact == Fact::Removed && it.time > failure.time);
+            failure.time..removal.map_or(trace::now(), |it| it.time).min(failure.time + REMOVAL)
+        };
+        entries.iter().filter(goes_silent).map(wait).collect()
+    }
+}
+
+fn length_since(time: &Range<Duration>, since: Duration) -> Duration {
+    time.end.saturating_sub(time.start.max(since))
+}
+
+/// Joins the times that are less than `gap` apart.
+fn joined(times: impl Iterator<Item = Range<Duration>>, gap: Duration) -> Vec<Range<Duration>> {
+    let mut times: Vec<_> = times.filter(|time| !time.is_empty()).collect();
+    times.sort_by_key(|time| time.start);
+
+    let mut joined = Vec::<Range<Duration>>::new();
+    for time in times {
+        match joined.last_mut() {
+            Some(last) if time.start < last.end + gap => last.end = last.end.max(time.end),
+            _ => joined.push(time),
+        }
+    }
+    joined
+}
+
+mod tests {
+    use super::*;
+
+    /// Returns the longest outage of `n0` after these facts, each with the seconds that follow it.
+    fn outage_after(facts: &[(&str, Fact, u64)]) -> u64 {
+        let judge = Judge::of_three();
+        let began = trace::now();
+
+        for (machine, fact, seconds) in facts {
+            judge.record(machine, *fact);
+            trace::advance(secs(*seconds));
+        }
+        judge.longest_outage("n0", began).as_secs()
+    }
+
+    #[test]
+    fn outages_add_up_only_without_a_renewal_between_them() {
+        let crash = ("n0", Fact::Crashed, 4);
+        assert_eq!(outage_after(&[crash, ("n0", Fact::Started, 1), crash]), 9);
+        assert_eq!(outage_after(&[crash, ("n0", Fact::Started, 2), crash]), 4);
+    }
+
+    #[test]
+    fn silent_member_counts_until_its_removal_is_due() {
+        let frozen = Fact::Impaired(Impairment::Frozen);
+        let slow_disk = Fact::Impaired(Impairment::SlowDisk);
+
+        assert_eq!(outage_after(&[("n1", frozen, 9)]), 4);
+        assert_eq!(outage_after(&[("n1", frozen, 3), ("n0", frozen, 5)]), 8);
+        assert_eq!(outage_after(&[("n1", slow_disk, 3), ("n0", frozen, 5)]), 5);
+    }
+}
