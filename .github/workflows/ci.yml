@@ -25,7 +25,7 @@ jobs:
   checks:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 100
     container:
       # `.ci/run` installs Debian's packages as root, and the instruction counts are those of this compiler.
       image: rust:1.95.0-bookworm
@@ -45,6 +45,7 @@ jobs:
           rustup component add rustfmt clippy
           git config --system --add safe.directory "$PWD"
       - run: .ci/run
+        timeout-minutes: 90
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

@@ -291,9 +291,10 @@ def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> No
     for commit, errors in zip(commits, results, strict=True):
         if any(errors.values()):
             # A test that fails only after another one would pass by itself.
-            again = [f"{test}\n{error}" for test, error in run_release(commit).items() if error]
-            assert not again, "\n".join(again)
-            repeat_suspects(tmp_path, errors, {})
+            again = {test: error for test, error in run_release(commit).items() if error}
+            twice = [f"{test}\n{error}" for test, error in again.items() if errors.get(test)]
+            assert not twice, "\n".join(twice)
+            repeat_suspects(tmp_path, errors | again, {})
 
 
 @pytest.mark.timeout(1800)

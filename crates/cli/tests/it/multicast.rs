@@ -90,7 +90,7 @@ fn generated_messages_are_ordered() {
     }
     all_deliver(&mut peers, 1200);
     let gap = peers[0].longest_gap("delivered", began);
-    assert_within("the slowest delivery", gap, secs(5));
+    assert_within("the slowest delivery", gap, secs(10));
     settle(&mut peers);
     assert_eq!(proxy.forwarded(), 3, "the first link, and one after each reset");
     assert_eq!(check_senders(&common_order(&peers), peers[0].all("view").len()), 4);

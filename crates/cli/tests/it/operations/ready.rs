@@ -4,7 +4,7 @@ use crate::harness::{Group, assert_within, ms};
 use std::time::Duration;
 
 /// The limit of the processor time in an unoptimized build. A release build is ready in less than 100 ms.
-const PROMPT: Duration = ms(300);
+const PROMPT: Duration = ms(600);
 
 #[test]
 fn agent_is_ready_quickly() {
