@@ -2,7 +2,7 @@
 
 use crate::{judge::Judge, manual::ANSWER_MARGIN, millis};
 use roundelay_client::Client;
-use std::{pin::pin, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 use tokio::time::timeout;
 
 /// Timers have whole milliseconds.
@@ -24,7 +24,7 @@ impl Limited {
         &'a self,
         call: impl FnOnce(&'a Client) -> F,
     ) -> F::Output {
-        self.within(self.limit, call(&self.client)).await
+        self.within(self.limit, Box::pin(call(&self.client).into_future())).await
     }
 
     /// Like [`Self::call`], for a request for a lock, which gives the agent more time for its answer.
@@ -32,12 +32,11 @@ impl Limited {
         &'a self,
         call: impl FnOnce(&'a Client) -> F,
     ) -> F::Output {
-        self.within(self.limit + ANSWER_MARGIN, call(&self.client)).await
+        self.within(self.limit + ANSWER_MARGIN, Box::pin(call(&self.client).into_future())).await
     }
 
-    async fn within<F: IntoFuture>(&self, time: Duration, call: F) -> F::Output {
+    async fn within<F: Future + Unpin>(&self, time: Duration, mut call: F) -> F::Output {
         self.judge.count("checked: limit of a call");
-        let mut call = pin!(call.into_future());
         if let Ok(answer) = timeout(time + ROUNDING, &mut call).await {
             return answer;
         }
