@@ -44,6 +44,11 @@ fn ids_and_positions_outlast_a_common_stop() {
         fleet.start_all(&[1, 2]);
         assert_eq!(fleet.send(2, "first"), first);
         assert_eq!(fleet.send(1, "second"), first + 1);
+
+        // These agents know the first id only from their files.
+        fleet.stop(&[1, 2]);
+        fleet.start_all(&[1, 2]);
+        assert_eq!(fleet.send(1, "first"), first);
     });
 }
 

@@ -58,6 +58,22 @@ fn value_under_a_lock_is_on_a_majority_of_the_disks() {
 }
 
 #[test]
+fn value_under_a_lock_fails_if_most_disks_cannot_save_it() {
+    on_fleet(Setup::of(3), |fleet| {
+        let writer = fleet.spawn(0, async {
+            let client = connect().await;
+            let _guard = client.lock("motd").await.unwrap();
+            sleep(secs(2)).await;
+            client.with_timeout(secs(3)).set("motd", "new").await
+        });
+        fleet.wait(secs(1));
+
+        (1..3).for_each(|at| fleet.fill_disk(at));
+        assert!(fleet.join(writer).is_err());
+    });
+}
+
+#[test]
 fn minority_admits_that_its_value_may_be_old() {
     on_fleet(observed(), |fleet| {
         set(fleet, 0, "old");

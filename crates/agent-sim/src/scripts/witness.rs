@@ -402,8 +402,8 @@ fn witness_returns_although_values_keep_changing() {
     });
 }
 
-#[test]
-fn witness_returns_only_when_both_members_have_all_job_records() {
+/// Runs a script on a lone first member that needs seconds to send its job records. The last one is `z`.
+fn with_many_jobs(script: impl FnOnce(&mut Fleet)) {
     let limits = Limits { job_chunk: NonZeroUsize::new(1), ..Limits::default() };
 
     on_fleet(Setup { limits, disk_delay: millis(300), ..Setup::of(3) }, |fleet| {
@@ -412,7 +412,25 @@ fn witness_returns_only_when_both_members_have_all_job_records() {
         for job in "a b c d e f g h i j k l m n o p q r s t u v w x y z".split(' ') {
             assert!(fleet.runs_daily_job(0, job));
         }
+        script(fleet);
+    });
+}
 
+#[test]
+fn second_member_gets_all_job_records_although_the_third_joins_meanwhile() {
+    with_many_jobs(|fleet| {
+        fleet.start(1);
+        await_members(fleet, &[0, 1]);
+        fleet.start(WITNESS);
+        fleet.wait(secs(15));
+
+        assert_eq!(fleet.call(1, async |client| client.jobs().await.unwrap().len()), 26);
+    });
+}
+
+#[test]
+fn witness_returns_only_when_both_members_have_all_job_records() {
+    with_many_jobs(|fleet| {
         // One view admits the second member, and the next one names the witness.
         let with_witness = format!("view {}:", fleet.judge.newest_view() + 2);
         fleet.start(1);
