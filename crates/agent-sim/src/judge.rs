@@ -143,6 +143,10 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    pub(crate) fn was_member_since(&self, machine: &str, time: Duration) -> bool {
+        self.is_member(machine) || self.has_hit(machine, time, &[Fact::Removed])
+    }
+
     /// Whether a machine has been a member, and has not lost its data since.
     pub(crate) fn has_data(&self, machine: &str) -> bool {
         self.members.borrow().with_data.contains(machine)

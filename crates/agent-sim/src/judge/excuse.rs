@@ -40,10 +40,12 @@ pub(crate) enum Excuse {
     /// A holder has lost its lock, because its agent was removed, and cannot observe without a key.
     CannotObserve,
 
-    /// A crash has cost ordered messages or their ids, and the group has announced that.
+    /// A crash, or a broken link during a common stop, has cost ordered messages or their ids, and the group has announced that.
     AnnouncedLoss,
     /// Without a key, restarted members cannot ask each other for the ids of earlier messages.
     IdsNeedKey,
+    /// One of the last members was killed during its stop, before it had saved those ids.
+    IdsNotSaved,
     /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
     /// A machine has failed before another one had its value or published message.
@@ -74,6 +76,7 @@ impl Excuse {
             | Self::RepeatedFailure
             | Self::CannotObserve
             | Self::IdsNeedKey
+            | Self::IdsNotSaved
             | Self::HolderForgotten
             | Self::StartByWrongClock
             | Self::FailedSetCameLate

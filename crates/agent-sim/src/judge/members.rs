@@ -160,8 +160,12 @@ impl Members {
             majority.insert(self.first.clone());
         }
 
-        // A restarted member renews nothing until it is in a view.
+        // After a restart of most members, nothing is renewed until the next view.
         majority = &majority & &self.with_memory;
+        if 2 * majority.len() < self.names.len() {
+            return Names::new();
+        }
+
         machines.retain(|one| majority.iter().any(|other| self.machines.are_linked(one, other)));
         machines
     }

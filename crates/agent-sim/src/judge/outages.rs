@@ -9,21 +9,31 @@ const RECOVERY: Duration = secs(2);
 /// A connection has failed if it is silent for this time.
 const SILENCE: Duration = secs(3);
 
+/// One failure of the link between a machine that loses packets and a peer.
+pub(crate) struct Silence {
+    pub(crate) lossy: String,
+    pub(crate) peer: String,
+    pub(crate) began: Duration,
+}
+
 impl Judge {
     pub(crate) fn record_stall(&self, lossy: &str, peer: &str, time: Range<Duration>) {
         self.stalls.borrow_mut().entry([lossy.into(), peer.into()]).or_default().push(time);
     }
 
-    /// Returns the lossy machine and its peer for each time since this one that the link between them has failed.
-    pub(crate) fn silences(&self, since: Duration) -> Vec<[String; 2]> {
-        let is_failure = |it: &&Range<Duration>| {
-            it.end > since && it.start + SILENCE <= it.end.min(trace::now())
-        };
+    /// Returns the failures that lost packets have caused since this time.
+    pub(crate) fn silences(&self, since: Duration) -> Vec<Silence> {
+        let is_failure = |it: &&Range<Duration>| it.end > since && it.start + SILENCE <= it.end;
 
         let mut silences = Vec::new();
-        for (link, stalls) in &*self.stalls.borrow() {
-            let failures = joined(stalls.iter().filter(is_failure).cloned(), Duration::ZERO);
-            silences.extend(failures.iter().map(|_| link.clone()));
+        for ([lossy, peer], stalls) in &*self.stalls.borrow() {
+            for time in joined(stalls.iter().filter(is_failure).cloned(), Duration::ZERO) {
+                silences.push(Silence {
+                    lossy: lossy.clone(),
+                    peer: peer.clone(),
+                    began: time.start,
+                });
+            }
         }
         silences
     }

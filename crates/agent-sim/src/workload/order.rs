@@ -3,7 +3,7 @@
 use super::user::{Answer, User, index_of};
 use crate::{
     fleet::{Setup, calls},
-    judge::{Excuse, Fact, Judge},
+    judge::{Excuse, Fact, Impairment, Judge},
     millis, secs, trace,
 };
 use futures_util::stream;
@@ -294,12 +294,30 @@ impl Order {
 
     fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {
         let has_loss = self.has_loss_since(message.sent);
-        let needs_key =
-            !self.setup.has_key && self.excuse_absence(message) == Some(Excuse::MessagesNotOnDisk);
+        let is_gone = self.excuse_absence(message) == Some(Excuse::MessagesNotOnDisk);
 
-        let excuse =
-            has_loss.then_some(Excuse::AnnouncedLoss).or(needs_key.then_some(Excuse::IdsNeedKey));
+        let cases = [
+            (has_loss, Excuse::AnnouncedLoss),
+            (is_gone && !self.setup.has_key, Excuse::IdsNeedKey),
+            (is_gone && self.has_interrupted_stop(message.sent), Excuse::IdsNotSaved),
+        ];
+        let excuse = cases.into_iter().find_map(|(applies, excuse)| applies.then_some(excuse));
         self.judge.if_forgotten().or(excuse)
+    }
+
+    /// Whether a member has been killed in the last steps of its stop since this time.
+    fn has_interrupted_stop(&self, time: Duration) -> bool {
+        let mut ending = BTreeSet::new();
+
+        for entry in self.judge.since(time) {
+            match entry.fact {
+                Fact::HandedOver => _ = ending.insert(entry.machine),
+                Fact::Started => _ = ending.remove(&entry.machine),
+                Fact::Crashed if entry.is_member && ending.contains(&entry.machine) => return true,
+                _ => {}
+            }
+        }
+        false
     }
 
     fn excuse_absence(&self, message: &Message) -> Option<Excuse> {
@@ -339,7 +357,12 @@ impl Order {
             return None;
         }
 
-        let is_forgotten = has(Fact::Crashed) || has(Fact::LostData);
+        // Members that stop together have to agree on their last position.
+        let has_broken_link =
+            [Impairment::CutOff, Impairment::Fading].map(Fact::Impaired).into_iter().any(has);
+        let lacks_end = has_broken_link && has(Fact::MembersEnded);
+
+        let is_forgotten = has(Fact::Crashed) || has(Fact::LostData) || lacks_end;
         if is_forgotten && !self.setup.is_durable() {
             return Some(Excuse::AnnouncedLoss);
         }

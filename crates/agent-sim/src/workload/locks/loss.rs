@@ -50,7 +50,13 @@ fn has_left(judge: &Judge, holder: &Holder) -> bool {
 
 /// Whether the lock was granted around a failure that keeps it from becoming a hold, and that has not ended since.
 fn is_ordinary(judge: &Judge, holder: &Holder) -> bool {
-    let since = judge.since(holder.granted.saturating_sub(AFTER_FAILURE));
+    let mut since = judge.since(holder.granted.saturating_sub(AFTER_FAILURE));
+    since.extend(judge.silences(holder.granted).into_iter().map(|silence| Entry {
+        time: silence.began,
+        is_member: judge.was_member_since(&silence.lossy, silence.began),
+        machine: silence.lossy,
+        fact: Fact::Impaired(Impairment::PacketLoss),
+    }));
     let is_near = |it: &&Entry| it.fact.is_failure() && it.time <= holder.granted + BEFORE_FAILURE;
 
     let still_matters = |failure: &Entry| {
@@ -75,7 +81,11 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
     let ends =
         [Fact::Crashed, Fact::Removed, Fact::AskedToStop, Fact::Impaired(Impairment::FullDisk)];
 
+    // One end of a broken link has to go, and can learn that before any member prints the view.
+    let broken_links = [Impairment::CutOff, Impairment::FarEnd].map(Fact::Impaired);
+
     !is_on_member
+        || judge.has_hit(machine, granted.saturating_sub(AFTER_FAILURE), &broken_links)
         || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()
 }
@@ -100,14 +110,14 @@ fn has_two_other_failures(judge: &Judge, machine: &str, since: Duration) -> bool
 
 /// Whether the bad network of one member has broken or silenced its links at least twice since this time.
 fn has_repeated_failure(judge: &Judge, holder: &str, since: Duration) -> bool {
-    let was_member = |it: &str| judge.is_member(it) || judge.has_hit(it, since, &[Fact::Removed]);
+    let was_member = |it: &str| judge.was_member_since(it, since);
 
     let mut silences = judge.silences(since);
-    silences.retain(|[_, peer]| peer == holder || was_member(peer));
+    silences.retain(|it| it.peer == holder || was_member(&it.peer));
     let mut faded = judge.since(since);
     faded.retain(|entry| entry.fact == Fact::Impaired(Impairment::Fading));
 
-    let failed = silences.iter().map(|[lossy, _]| lossy).chain(faded.iter().map(|it| &it.machine));
+    let failed = silences.iter().map(|it| &it.lossy).chain(faded.iter().map(|it| &it.machine));
     let mut seen = BTreeSet::new();
     failed.filter(|it| was_member(it)).any(|member| !seen.insert(member))
 }
