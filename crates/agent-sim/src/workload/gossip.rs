@@ -312,7 +312,7 @@ impl Gossip {
             Some(Excuse::MessagesNotOnDisk)
         } else if is_warned {
             Some(Excuse::WarnedAtStop)
-        } else if self.has_crash_from_stop_on(write) {
+        } else if self.has_crash_from_stop_on(write) || self.is_after_last_member(write) {
             Some(Excuse::OnlyCopyLost)
         } else {
             self.judge.if_disks_lost(write.began)
@@ -326,6 +326,18 @@ impl Gossip {
         entries
             .skip_while(|entry| entry.machine != write.origin || !ends.contains(&entry.fact))
             .any(|entry| entry.fact == Fact::Crashed && entry.time + CLIENT_DELAY >= write.began)
+    }
+
+    /// Whether no member has run between a write and the stop of its origin, so that only that disk has kept it.
+    fn is_after_last_member(&self, write: &Write) -> bool {
+        let entries = self.judge.round();
+        let stop = entries.iter().position(|it| {
+            it.machine == write.origin && it.fact == Fact::Stopped && it.time >= write.began
+        });
+        let Some(stop) = stop else { return false };
+
+        let mut last_view = entries[..stop].iter().rev().take_while(|it| it.fact != Fact::NewView);
+        last_view.any(|it| it.fact == Fact::MembersEnded && it.time <= write.began)
     }
 
     /// An agent that catches up tells new messages from earlier ones by their age, which other machines have measured.
