@@ -62,13 +62,15 @@ impl Judge {
         times
     }
 
-    /// Returns the times in which the group has waited for another member that had gone silent.
+    /// Returns when renewals have waited for a member that had gone silent, to all or only to this machine.
     fn removals(&self, machine: &str) -> Vec<Range<Duration>> {
+        use Impairment::{CutOff, Fading, FarEnd, FullDisk, SlowDisk};
+
         let entries = self.entries.borrow();
-        let goes_silent = |it: &&Entry| {
-            let is_disk =
-                matches!(it.fact, Fact::Impaired(Impairment::SlowDisk | Impairment::FullDisk));
-            it.fact.is_failure() && !is_disk && it.is_member && it.machine != machine
+        let goes_silent = |it: &&Entry| match it.fact {
+            Fact::Impaired(SlowDisk | FullDisk) => false,
+            Fact::Impaired(CutOff | FarEnd | Fading) if it.machine == machine => true,
+            fact => fact.is_failure() && it.is_member && it.machine != machine,
         };
 
         let wait = |failure: &Entry| {
@@ -129,5 +131,6 @@ mod tests {
         assert_eq!(outage_after(&[("n1", frozen, 9)]), 4);
         assert_eq!(outage_after(&[("n1", frozen, 3), ("n0", frozen, 5)]), 8);
         assert_eq!(outage_after(&[("n1", slow_disk, 3), ("n0", frozen, 5)]), 5);
+        assert_eq!(outage_after(&[("n0", Fact::Impaired(Impairment::Fading), 9)]), 4);
     }
 }
