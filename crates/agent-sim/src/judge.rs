@@ -194,7 +194,9 @@ impl Judge {
 
     /// Returns the excuse of a repaired group that waits for `force`.
     pub(crate) fn excuse_force(&self, is_durable: bool) -> Option<Excuse> {
-        let members = self.members();
+        let mut members = self.members();
+        members.machines.forget_requests();
+
         match members.excuse_lost_data() {
             Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
             excuse => excuse.or(members.excuse_standstill(None, is_durable)),

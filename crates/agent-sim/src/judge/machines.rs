@@ -77,8 +77,8 @@ impl Machines {
         since.map_or(Duration::ZERO, |since| trace::now().saturating_sub(*since))
     }
 
-    /// An agent that still runs after a round has refused to leave.
-    pub(super) fn begin_round(&mut self) {
+    /// An agent that still runs long after the repair has refused to leave.
+    pub(super) fn forget_requests(&mut self) {
         self.asked_to_stop.clear();
     }
 

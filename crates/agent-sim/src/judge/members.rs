@@ -100,7 +100,7 @@ impl Members {
     }
 
     pub(super) fn begin_round(&mut self) {
-        self.machines.begin_round();
+        self.machines.forget_requests();
         self.of_round = self.names.clone();
         self.pushed_out.clear();
 
