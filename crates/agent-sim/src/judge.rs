@@ -54,7 +54,7 @@ pub(crate) struct Judge {
     entries: RefCell<Vec<Entry>>,
     /// The machines that have reached the majority, from each time on.
     connected: RefCell<Vec<(Duration, BTreeSet<String>)>>,
-    /// The times in which lost packets have stalled a connection, by lossy machine and peer.
+    /// The stalls that lost packets have caused, by lossy machine and peer.
     stalls: RefCell<BTreeMap<[String; 2], Vec<Range<Duration>>>>,
     /// The last time when the fleet was whole, and all machines had all data.
     round_began: Cell<Duration>,

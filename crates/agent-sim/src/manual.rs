@@ -17,12 +17,12 @@ pub(crate) const RESTART_MAX: Duration = secs(30);
 /// The time that a request for a lock gives the agent beyond its limit.
 pub(crate) const ANSWER_MARGIN: Duration = secs(3);
 
-/// Returns the true time in which the slowest permitted clock counts this one.
+/// Converts a duration on the slowest permitted clock to true time.
 pub(crate) fn on_slowest_clock(time: Duration) -> Duration {
     time * 10 / 9
 }
 
-/// Returns the true time in which the fastest permitted clock counts this one.
+/// Converts a duration on the fastest permitted clock to true time.
 pub(crate) fn on_fastest_clock(time: Duration) -> Duration {
     time * 10 / 11
 }

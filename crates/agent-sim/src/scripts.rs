@@ -41,6 +41,7 @@ use roundelay_client::{
 };
 use std::{
     collections::BTreeSet,
+    ops::RangeInclusive,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     time::Duration,
 };
@@ -82,6 +83,12 @@ fn under_load(setup: Setup, faults: impl FnOnce(&mut Trial)) -> BTreeSet<Excuse>
         excuses = trial.fleet.judge.outcome().excuses;
     });
     excuses
+}
+
+#[track_caller]
+fn expect_since(began: Duration, expected: RangeInclusive<Duration>) {
+    let time = trace::now().saturating_sub(began);
+    assert!(expected.contains(&time), "it took {time:?}, not {expected:?}");
 }
 
 /// The machine with `--observer` in [`observed`].

@@ -1,4 +1,4 @@
-//! The times in which a machine could not renew its holds, as "Outages" in `docs/lock-rules.md` defines them.
+//! Measures how long a machine could not renew its holds. "Outages" in `docs/lock-rules.md` has the rules.
 
 use super::{Entry, Fact, Impairment, Judge};
 use crate::{manual::REMOVAL, secs, trace};

@@ -1,6 +1,6 @@
 //! An outage, a failover and a stop take the times that the manual states.
 
-use super::{OBSERVER, observed, on_fleet};
+use super::{OBSERVER, expect_since, observed, on_fleet};
 use crate::{
     fleet::{Fleet, connect},
     manual::{DEFAULT_TTL, FAILOVER, OUTAGE_MARGIN, REMOVAL},
@@ -140,10 +140,4 @@ fn expect_stop(fleet: &mut Fleet, machines: &[usize], expected: RangeInclusive<D
 
     fleet.run_until(2 * *expected.end(), |fleet| !fleet.is_any_stopping());
     expect_since(began, expected);
-}
-
-#[track_caller]
-fn expect_since(began: Duration, expected: RangeInclusive<Duration>) {
-    let time = trace::now().saturating_sub(began);
-    assert!(expected.contains(&time), "it took {time:?}, not {expected:?}");
 }

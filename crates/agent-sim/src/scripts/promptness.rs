@@ -1,6 +1,6 @@
 //! An agent waits for no timer where it can act at once. Every round has to be in time.
 
-use super::{before_start, on_fleet};
+use super::{before_start, expect_since, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, Storage, calls, connect},
     millis, secs, trace,
@@ -15,10 +15,7 @@ const ROUNDS: usize = 8;
 fn within(limit: Duration, work: impl FnOnce()) {
     let began = trace::now();
     work();
-
-    let took = trace::now().saturating_sub(began);
-    trace::note(format!("the round took {took:?}"));
-    assert!(took <= limit, "it took {took:?}, but the limit is {limit:?}");
+    expect_since(began, Duration::ZERO..=limit);
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(crate) struct Network {
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     /// The share of the packets from and to each machine that get lost, in percent.
     losses: BTreeMap<IpAddr, usize>,
-    /// The times for which a lossy machine has stalled an open connection to a peer. The fleet takes them after each step.
+    /// The stalls of open connections, each with the lossy machine and its peer. The fleet takes them after each step.
     pub(crate) stalls: Vec<([IpAddr; 2], Range<Duration>)>,
     latency: Duration,
     dice: Dice,

@@ -82,7 +82,7 @@ fn agent() -> (Group, u16) {
 
 /// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the clients.
 async fn enqueue(agent: &Process, crowd: usize, calls: impl AsyncFn() -> Calls) -> (usize, Queues) {
-    // This leaves out the agent's code, of which the kernel pages in a varying amount.
+    // This leaves out the agent's code, because the kernel loads a varying part of it.
     let memory = || agent.memory("RssAnon");
     let before = memory();
 
