@@ -14,15 +14,14 @@
 //!
 //! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
-//!    above the next. `outside` and `witness` have the steps of a node that is not a member, `disks` those about slow
-//!    disks, and `downgrade` those for earlier versions.
+//!    above the next. `outside` and `witness` have the steps of a node that is not a member, `unfit` those about unfit
+//!    members, and `downgrade` those for earlier versions.
 //! 3. `next_view`, `paxos`, `connectivity`, `suspects`, `pace`, `joiners`, `validity` and `invariants` have no
 //!    effects.
 
 mod acceptor;
 mod attachment;
 mod connectivity;
-mod disks;
 mod downgrade;
 mod former;
 mod installing;
@@ -43,6 +42,7 @@ mod suspects;
 pub(crate) mod tests;
 mod triggers;
 mod types;
+mod unfit;
 mod validity;
 mod witness;
 

@@ -9,7 +9,7 @@
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
 //!   monitors the peers, and [`stack`] combines all protocols. [`node`] offers them behind enums that
 //!   never grow.
-//! * [`roles`] keeps a few nodes as members, and lets the others observe. [`disk`] keeps slow ones out.
+//! * [`roles`] keeps a few nodes as members, and lets the others observe. [`fitness`] keeps unfit ones out.
 //! * [`link`] tells a driver how to share a busy link between them.
 //!
 //! Each protocol is a [`protocol::Protocol`]: a deterministic state machine that takes one input
@@ -29,6 +29,7 @@ pub mod detector;
 pub mod disk;
 #[cfg(feature = "serde")]
 mod extended;
+pub mod fitness;
 pub mod gossip;
 pub mod holders;
 pub mod holds;

@@ -11,7 +11,7 @@
 //! | `machine` | decides the role of this node |
 //! | `departure` | decides when and how a member goes |
 //! | `lottery` | decides when an observer volunteers |
-//! | `rest` | decides whether a node with a slow disk gives up its place |
+//! | `rest` | decides whether an unfit node gives up its place |
 //! | `spreading` | keeps the newest plan, and passes it on |
 //! | `fleet` | answers questions about all nodes from the member table of gossip |
 //! | `places` | admits joiners, and stores size and zones in the value of a view |
@@ -73,6 +73,10 @@ pub enum Message {
     SlowDisk(Duration),
     /// These members or absent members never return, so the group does not remember them (W2).
     Retired(Vec<InstanceId>),
+    /// The sender is a member, and its process has recently stood still for this long (V15).
+    Stalled(Duration),
+    /// The sender is a member, and cannot save (V15).
+    CannotSave,
 }
 
 /// The timers of roles.

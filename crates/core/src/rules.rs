@@ -24,7 +24,8 @@ use crate::id::{InstanceId, mix64};
 ///   A rumor can be a block of several messages. A record names only instances that the group may know.
 /// * 10: a view remembers its absent members, and one of them is the witness of a view of two.
 ///   A member that was paused removes nobody at once. The links to the group decide which process keeps a name.
-pub const CURRENT: u8 = 10;
+/// * 11: a node is also unfit to vote while its process stalls, and an observer while it cannot save.
+pub const CURRENT: u8 = 11;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
 /// for protocols that only a stack has, so this one never grows.
@@ -83,6 +84,9 @@ pub(crate) const WITNESSES: u8 = 10;
 
 /// The first rules under which the links to the group decide which of two processes keeps a name.
 pub(crate) const NAMES_BY_LINKS: u8 = 10;
+
+/// The first rules under which nodes measure their stalls and their failed saves, and observers judge themselves (V15).
+pub(crate) const FITNESS: u8 = 11;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

@@ -8,7 +8,7 @@
 //! protocols to it, so its enums are `#[non_exhaustive]`.
 
 mod blocks;
-mod disk;
+mod fitness;
 mod group;
 mod progress;
 mod recovery;
@@ -167,9 +167,13 @@ impl Stack {
         self.instance
     }
 
-    /// Returns whether a client should take its hold before it starts, because this member misses another one. A take
-    /// then waits for the next view, which may leave this member out.
+    /// Returns whether a client should take its hold before it starts, because a guard would be at risk. If this member
+    /// misses another one, a take waits for the next view, which may leave this member out. If this node has just stalled,
+    /// the next stall may outlast the guard.
     pub fn advises_hold(&self, now: Time) -> bool {
+        if self.group.as_ref().is_some_and(|group| group.fitness.has_stalled(now)) {
+            return true;
+        }
         let Some((view, holds)) = self.view().zip(self.holds()) else { return false };
 
         let mut others = view.members.iter().filter(|member| member.id != self.id);
@@ -545,7 +549,7 @@ impl Stack {
         if let Some(latency) = self.detector.machine.latency() {
             self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
         }
-        self.on_disk_beat(cx);
+        self.on_fitness_beat(cx);
         if let Some(group) = &mut self.group {
             group.on_beat(cx);
         }
@@ -559,7 +563,9 @@ impl Stack {
             (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
             (Command::SendAll(sends), _) => self.on_sends(sends, cx),
             (Command::HasDisk, _) => self.on_disk_found(cx),
-            (Command::DiskTested(took), _) => self.on_disk_tested(took, cx),
+            (Command::DiskTested(took), _) => self.on_disk_tested(took, true, cx),
+            (Command::DiskFailed(took), _) => self.on_disk_tested(took, false, cx),
+            (Command::Stalled(took), _) => self.on_stalled(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {

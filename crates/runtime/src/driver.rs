@@ -25,6 +25,7 @@
 //! | `labels` | the origins and ids of ordered messages |
 //! | `data_dir` | the saved record, holds and values, and the durable log |
 //! | `giving_way`, `log_limiter` | sets the data of a losing branch aside; limits repeated log lines |
+//! | `stalls`, `fitness` | measures the stalls of the process; words the log lines about unfit machines |
 //! | `timers` | the timers of the core, and the alarm that wakes the loop |
 //!
 //! A new protocol needs an arm for each request in `requests`, and one for its events in `executor`. Its callers
@@ -37,6 +38,7 @@ mod data_dir;
 mod departure;
 pub(crate) mod engine;
 mod executor;
+mod fitness;
 mod giving_way;
 mod labels;
 mod lease_keeper;
@@ -49,6 +51,7 @@ mod peers;
 mod recording;
 mod requests;
 pub(crate) mod sockets;
+mod stalls;
 pub(crate) mod start;
 mod timers;
 
@@ -134,8 +137,8 @@ enum Wakeup {
     JobsSaved((u64, bool)),
     /// The last change of a value that is on disk.
     ValuesSaved(u64),
-    /// The time that a test of the disk has taken.
-    DiskTested(Duration),
+    /// The time that a test of the disk has taken, and whether the node can save.
+    DiskTested((Duration, bool)),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -262,7 +265,8 @@ impl Driver {
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);
             }
-            Wakeup::DiskTested(took) => executor.command(Command::DiskTested(took)),
+            Wakeup::DiskTested((took, true)) => executor.command(Command::DiskTested(took)),
+            Wakeup::DiskTested((took, false)) => executor.command(Command::DiskFailed(took)),
             Wakeup::Snapshot(position, state) => {
                 executor.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }

@@ -22,7 +22,7 @@ pub use roundelay_core::roles::{
 };
 
 use crate::{error::ForgetError, node::Node, request::Request};
-use roundelay_core::{Name, NodeId, roles::Command, rules, view::MEMBERS_MAX};
+use roundelay_core::{Name, NodeId, fitness::Unfitness, roles::Command, rules, view::MEMBERS_MAX};
 use std::{sync::Arc, time::Duration};
 
 /// How long a caller waits for the new size. The core gives up a little earlier.
@@ -69,6 +69,13 @@ impl Node {
     pub async fn wait_role(&self, observes: bool) {
         let mut role = self.shared().observes.subscribe();
         role.wait_for(|now| *now == observes).await.expect("this handle keeps the sender");
+    }
+
+    /// Returns why this node is unfit to vote, or why it still stays out of the view. Only a node with a data directory
+    /// judges itself.
+    #[doc(hidden)]
+    pub fn unfitness(&self) -> Option<Unfitness> {
+        *self.shared().unfitness.borrow()
     }
 
     /// Returns the newest plan that this node has heard of. On an observer, it may be out of date. A group that is not

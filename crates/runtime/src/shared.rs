@@ -19,7 +19,7 @@ use crate::{
     traffic::Counters,
     transport::{failed::FailedLinks, refusals::Refusals},
 };
-use roundelay_core::{Name, NodeId, View, gossip::MEMBERS_MAX, roles};
+use roundelay_core::{Name, NodeId, View, fitness::Unfitness, gossip::MEMBERS_MAX, roles};
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -55,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) job_watchers: JobWatchers,
     /// Whether the table of holds had an entry at the last timer.
     pub(crate) has_holds: watch::Sender<bool>,
+    /// Why the node was unfit to vote at the last timer.
+    pub(crate) unfitness: watch::Sender<Option<Unfitness>>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -125,6 +127,7 @@ impl Shared {
             progress: ProgressWatch::default(),
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),
+            unfitness: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

@@ -95,7 +95,7 @@ impl Outside {
 
     /// Sends a join request to one member or to all reachable ones.
     pub(super) fn ask_to_join(&self, to: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
-        if !self.ready || node.leaves() || node.awaits_disk || node.places.wants_no_place {
+        if !self.ready || node.leaves() || node.awaits_fitness || node.places.wants_no_place {
             return;
         }
 

@@ -17,8 +17,8 @@ pub(super) struct Paces {
     pub(super) slow: u64,
     /// The members that were too slow at the last heartbeat.
     suspected: u64,
-    /// The members that this one accuses for their disks (V15).
-    pub(super) accused_disks: u64,
+    /// The members that this one accuses of being unfit (V15).
+    pub(super) accused_unfit: u64,
 }
 
 impl Paces {
@@ -26,7 +26,7 @@ impl Paces {
     pub(super) fn new(view: &View) -> Self {
         let behind = view.members.iter().map(|member| member.is_new(view.number));
         let reported = behind.map(|behind| Pace { behind, ..Pace::default() }).collect();
-        Self { reported, slow: 0, suspected: 0, accused_disks: 0 }
+        Self { reported, slow: 0, suspected: 0, accused_unfit: 0 }
     }
 
     /// The members that are missing messages from before the view (V4).
@@ -39,8 +39,8 @@ impl Paces {
         select(all(self.reported.len()), |p| self.reported[p].is_loading())
     }
 
-    /// The members that call their own disks slow (V15).
-    pub(super) fn slow_disks(&self) -> u64 {
+    /// The members that call themselves unfit (V15).
+    pub(super) fn unfit(&self) -> u64 {
         select(all(self.reported.len()), |p| contains(self.reported[p].accused, p))
     }
 

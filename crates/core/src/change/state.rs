@@ -93,8 +93,8 @@ pub(super) struct Local {
     /// The members that wanted to leave the previous view.
     pub(super) last_leavers: BTreeSet<NodeId>,
     pub(super) evictions: Evictions,
-    /// Whether requests to join wait, because the disk is slow or is being tested (V15).
-    pub(super) awaits_disk: bool,
+    /// Whether requests to join wait, because this node rests or tests its disk (V15).
+    pub(super) awaits_fitness: bool,
     /// After a pause of this node, it removes nobody until this time (V10).
     pub(super) waking_until: Option<Time>,
     /// Whether [`Timer::Repeat`] is set.
@@ -240,7 +240,7 @@ impl ViewChange {
             successors_until: Time::ZERO,
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
-            awaits_disk: false,
+            awaits_fitness: false,
             waking_until: None,
             repeating: false,
             ignored: Tally::default(),

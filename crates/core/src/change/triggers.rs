@@ -254,7 +254,7 @@ impl MemberState {
     }
 
     pub(super) fn on_pace(&mut self, mut pace: Pace, node: &mut Local, cx: &mut Cx<'_>) {
-        pace.accused |= self.paces.accused_disks;
+        pace.accused |= self.paces.accused_unfit;
         pace.behind &= cx.now() < self.catch_up_until;
         if self.is_wedged() {
             return;

@@ -292,8 +292,8 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Pace {
-    /// A bit for each position whose member has delayed the others for too long. The member's own bit says that its disk
-    /// is slow (V15).
+    /// A bit for each position whose member has delayed the others for too long. The member's own bit says that it
+    /// is unfit to vote (V15).
     pub accused: u64,
     /// Changes whenever the member makes progress with something that it cannot acknowledge yet.
     /// The highest bit is [`Self::is_loading`].

@@ -3,6 +3,7 @@
 //! The inputs only note what has happened. [`Roles::update`] follows each of them, because the decision also needs the
 //! state of gossip and of the group.
 
+mod fitness;
 mod invariants;
 
 use super::{
@@ -17,6 +18,7 @@ use super::{
     storage::{can_witness, knows_witnesses},
 };
 use crate::{
+    fitness::{Cause, Handicap},
     gossip::{Gossip, MemberState},
     id::{InstanceId, Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
@@ -85,6 +87,8 @@ enum Phase {
     Member,
     /// The node is a member that the plan does not need.
     Retiring,
+    /// The node is a member that stalls. It observes already, so that its removal ends no lock (V15).
+    Yielding,
 }
 
 /// The state of this node in the protocols of the group.
@@ -160,7 +164,8 @@ impl Roles {
         match self.phase {
             Phase::Starting => !is_outside || !self.is_joiner(),
             Phase::Observing(_) => self.is_witness(),
-            Phase::Provisional | Phase::Joining(_) | Phase::Member | Phase::Retiring => true,
+            Phase::Provisional | Phase::Joining(_) => true,
+            Phase::Member | Phase::Retiring | Phase::Yielding => true,
         }
     }
 
@@ -243,23 +248,12 @@ impl Roles {
         } else {
             self.spreading.leavers.staying(plan).without_surplus().voter(&self.me.name).is_some()
         };
-        self.enter(if is_needed { Phase::Member } else { Phase::Retiring }, cx);
-    }
 
-    /// Takes the duration of a sync, if the disk is unfit. Returns whether this node does without a place (V15).
-    pub(crate) fn rests(&mut self, unfit: Option<Duration>, now: Time) -> bool {
-        let helps = |own| {
-            self.plan().is_none_or(|plan| self.rest.helps(own, plan, &self.spreading.leavers, now))
-        };
-
-        self.rest.is_active = unfit.is_some_and(helps);
-        self.rest.has_cost_place |= self.rest.is_active && !self.observes;
-        self.rest.is_active
-    }
-
-    /// Tells the nodes that rest how slow the disk of this member is.
-    pub(crate) fn announce_disk(&self, took: Duration, cx: &mut Cx<'_>) {
-        self.spreading.announce_disk(took, cx);
+        if !is_needed {
+            self.enter(Phase::Retiring, cx);
+        } else if self.phase != Phase::Yielding {
+            self.enter(Phase::Member, cx);
+        }
     }
 
     pub(crate) fn begin_departure(&mut self, now: Time) {
@@ -444,6 +438,10 @@ impl Roles {
         match self.phase {
             Phase::Member => self.enter(Phase::Joining(now), cx),
             Phase::Retiring => self.enter(Phase::Provisional, cx),
+            Phase::Yielding => {
+                self.rest.has_cost_place = true;
+                self.enter(Phase::Provisional, cx);
+            }
             _ => {}
         }
 
@@ -555,7 +553,7 @@ impl Roles {
     fn enter(&mut self, phase: Phase, cx: &mut Cx<'_>) {
         // A volunteer observes until a view lists it.
         let observes = match phase {
-            Phase::Observing(_) | Phase::Retiring => true,
+            Phase::Observing(_) | Phase::Retiring | Phase::Yielding => true,
             Phase::Member => false,
             Phase::Starting | Phase::Provisional | Phase::Joining(_) => self.observes,
         };
@@ -599,6 +597,28 @@ impl Roles {
         }
     }
 
+    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
+        let now = cx.now();
+        match message {
+            Message::Plan(plan) => self.received = Some((from, plan)),
+            Message::Zone(zone) => {
+                if self.spreading.is_linked(from) {
+                    self.places.zones.insert(from, zone);
+                }
+            }
+            Message::Leaving(instances) => self.on_leavers(&instances, cx),
+            Message::Stopping { view, position } => self.departure.on_end(from, view, position),
+            Message::Retired(instances) => self.spreading.on_retired(&instances, cx),
+            Message::SlowDisk(delay) => {
+                self.rest.on_report(from, Handicap { cause: Cause::SlowDisk, delay }, now);
+            }
+            Message::Stalled(delay) => {
+                self.rest.on_report(from, Handicap { cause: Cause::Stalls, delay }, now);
+            }
+            Message::CannotSave => self.rest.on_report(from, Handicap::CANNOT_SAVE, now),
+        }
+    }
+
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         let now = cx.now();
         match command {
@@ -638,26 +658,7 @@ impl Protocol for Roles {
                 self.started = cx.now();
                 self.has_record = saved.is_some();
             }
-            Input::Message { from, message: Message::Plan(plan) } => {
-                self.received = Some((from, plan));
-            }
-            Input::Message { from, message: Message::Zone(zone) } => {
-                if self.spreading.is_linked(from) {
-                    self.places.zones.insert(from, zone);
-                }
-            }
-            Input::Message { message: Message::Leaving(instances), .. } => {
-                self.on_leavers(&instances, cx);
-            }
-            Input::Message { from, message: Message::Stopping { view, position } } => {
-                self.departure.on_end(from, view, position);
-            }
-            Input::Message { from, message: Message::SlowDisk(took) } => {
-                self.rest.on_report(from, took, cx.now());
-            }
-            Input::Message { message: Message::Retired(instances), .. } => {
-                self.spreading.on_retired(&instances, cx);
-            }
+            Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Timer(Timer::Round) => self.on_round(cx),
             Input::Command(command) => self.on_command(command, cx),
             Input::LinkUp(peer) => self.spreading.on_link_up(peer, cx),

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     id::{InstanceId, Name},
+    rules,
     view::MEMBERS_MAX,
 };
 use alloc::vec::Vec;
@@ -198,6 +199,12 @@ impl Plan {
     /// Returns whether no member is known to lack a data directory.
     pub(super) fn survives_restart(&self) -> bool {
         self.voters.iter().all(|voter| !lacks_disk(voter.instance))
+    }
+
+    /// Returns whether every member would report its own stalls (V15).
+    pub(super) fn measures_stalls(&self) -> bool {
+        let known = rules::known_to_all(self.voters.iter().map(|voter| voter.instance));
+        known >= rules::FITNESS && self.survives_restart()
     }
 
     /// Returns whether this instance can take the group over from its last member, if need be with less storage (R8).

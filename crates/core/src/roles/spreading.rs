@@ -4,7 +4,6 @@ use super::{Event, Message, fleet::Fleet, leavers::Leavers, machine::Cx, plan::P
 use crate::id::{InstanceId, NodeId};
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 use core::cmp::Reverse;
-use core::time::Duration;
 
 /// A node forwards a new plan to this many peers. That reaches about 98 % of a fleet, and the repetitions
 /// reach the rest.
@@ -136,12 +135,12 @@ impl Spreading {
         let listed = plan.voters.iter().chain(&plan.absent.members).map(|voter| voter.instance);
         let retired: Vec<InstanceId> = listed.filter(|it| self.retired.contains(*it)).collect();
         if !retired.is_empty() {
-            cx.send_many(&self.links.iter().copied().collect(), Message::Retired(retired));
+            self.send_to_all(Message::Retired(retired), cx);
         }
     }
 
-    pub(super) fn announce_disk(&self, took: Duration, cx: &mut Cx<'_>) {
-        cx.send_many(&self.links.iter().copied().collect(), Message::SlowDisk(took));
+    pub(super) fn send_to_all(&self, message: Message, cx: &mut Cx<'_>) {
+        cx.send_many(&self.links.iter().copied().collect(), message);
     }
 
     fn send_leavers(&self, peers: &Arc<[NodeId]>, cx: &mut Cx<'_>) {

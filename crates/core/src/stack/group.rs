@@ -18,7 +18,7 @@ use crate::{
     bootstrap::{self, Bootstrap},
     change::{self, ViewChange},
     detector::State,
-    disk::Fitness,
+    fitness::Fitness,
     holds::Holds,
     id::NodeId,
     multicast::{self, Multicast},
@@ -42,7 +42,7 @@ pub(super) struct Group {
     /// None in a [`Node`](crate::node::Node), and in the replay of an earlier version.
     pub(super) holds: Option<Child<Holds>>,
     pub(super) rivals: Rivals,
-    pub(super) disk: Fitness,
+    pub(super) fitness: Fitness,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
     /// The peers that are up and active in the same group. Only they count as reachable for the
@@ -94,7 +94,7 @@ impl Group {
             jobs,
             holds: has_holds.then(|| Child::new(Holds::new(me))),
             rivals: Rivals::default(),
-            disk: Fitness::default(),
+            fitness: Fitness::default(),
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
@@ -236,7 +236,7 @@ impl Group {
     }
 
     pub(super) fn test_disk(&mut self, cx: &mut Cx<'_>) {
-        if let Some(event) = self.disk.begin_test(cx.now()) {
+        if let Some(event) = self.fitness.begin_test(cx.now()) {
             cx.emit(event.into());
         }
     }

@@ -230,8 +230,8 @@ impl Stack {
         group.set_observing(roles.observes(), cx);
 
         // A leaving node finishes in the role that it has.
-        let is_dormant = !roles.takes_part(standing);
-        if is_dormant != group.is_dormant && !self.leaving {
+        let is_dormant = !roles.takes_part(standing) || self.test_volunteer(cx);
+        if is_dormant != self.is_dormant() && !self.leaving {
             self.set_dormant(is_dormant, cx);
         }
         self.perform(action, cx);

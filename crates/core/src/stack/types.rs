@@ -171,6 +171,11 @@ pub enum Command {
     /// The same as one [`Send`](multicast::Command::Send) for each ticket and payload, but the messages travel in blocks.
     /// Those beyond the [room](multicast::Multicast::room) are refused.
     SendAll(Vec<(multicast::Ticket, Bytes)>),
+    /// Like [`Command::DiskTested`], if the node cannot save.
+    DiskFailed(Duration),
+    /// The process has just stood still for this long, and not because it has waited for its disk. The driver sends this
+    /// before any other input.
+    Stalled(Duration),
 }
 
 /// An event for the application.
@@ -227,7 +232,7 @@ pub enum Event {
     Values(values::Event),
     /// An event of the scheduler.
     Scheduler(scheduler::Event),
-    /// An event about a disk.
+    /// An event about the fitness of a node.
     Disk(disk::Event),
 }
 

@@ -176,8 +176,12 @@ impl DataDir {
         self.speed.is_some()
     }
 
-    pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<Duration> {
-        self.speed.as_mut().map_or(Poll::Pending, |speed| speed.poll(cx))
+    /// Returns the duration of the test, and whether the node can save. A value may need more space than the test.
+    pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<(Duration, bool)> {
+        let Some(speed) = &mut self.speed else { return Poll::Pending };
+
+        let (took, is_ok) = ready!(speed.poll(cx));
+        Poll::Ready((took, is_ok && !self.values.as_ref().is_some_and(ValueFile::is_failing)))
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {

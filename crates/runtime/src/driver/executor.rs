@@ -4,8 +4,9 @@
 //! wake-ups of the application are collected until the end of a *batch* of inputs.
 
 use super::{
-    application::Application, data_dir::DataDir, giving_way, labels::Labels,
-    lease_keeper::LeaseKeeper, links::Links, machine::Machine, members, timers::Timers,
+    application::Application, data_dir::DataDir, fitness, giving_way, labels::Labels,
+    lease_keeper::LeaseKeeper, links::Links, machine::Machine, members, stalls::StallWatch,
+    timers::Timers,
 };
 use crate::{
     error::Failure,
@@ -16,8 +17,9 @@ use crate::{
     values::RetainError,
 };
 use roundelay_core::{
-    Effect, Input, InputOf, Name, NodeId, Time, change, detector, disk, gossip, holds, multicast,
-    roles, scheduler,
+    Effect, Input, InputOf, Name, NodeId, Time, change, detector, disk,
+    fitness::Cause,
+    gossip, holds, multicast, roles, scheduler,
     stack::{self, Command, Message, Stack, Timer},
     tokenring::LockName,
     values,
@@ -31,6 +33,7 @@ const BATCH: usize = 256;
 pub(super) struct Executor {
     machine: Machine,
     timers: Timers<Timer>,
+    stalls: StallWatch,
     lease_keeper: LeaseKeeper,
     links: Links,
     labels: Labels,
@@ -56,6 +59,7 @@ impl Executor {
         Self {
             machine,
             timers: Timers::new(),
+            stalls: StallWatch::default(),
             lease_keeper: LeaseKeeper::default(),
             links,
             labels: Labels::new(shared.name.id()),
@@ -270,6 +274,8 @@ impl Executor {
             self.on_storage_error(error);
             return false;
         }
+
+        self.stalls.on_saved(self.shared.lease.now());
         true
     }
 }
@@ -280,13 +286,21 @@ impl Executor {
         self.now
     }
 
+    /// Advances the time. The core learns of a stall before any input that the stall has delayed.
     pub(super) fn set_time(&mut self, now: Time) {
         self.now = now;
+
+        if self.data_dir.can_test_speed()
+            && let Some(took) = self.stalls.on_awake(now, || self.timers.next())
+        {
+            self.command(Command::Stalled(took));
+        }
     }
 
     /// Returns when [`Self::fire_due`] has to be called next.
     pub(super) fn deadline(&self) -> Option<Time> {
-        [self.timers.next(), self.data_dir.deadline()].into_iter().flatten().min()
+        let deadlines = [self.timers.next(), self.data_dir.deadline(), self.stalls.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Fires the timers that are due, and checks whether the disk hangs.
@@ -295,6 +309,7 @@ impl Executor {
             self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
             self.input(Input::Timer(timer));
             self.announce_holds();
+            self.announce_fitness();
 
             // A fixed member may know no plan.
             let stack = self.machine.stack();
@@ -406,7 +421,7 @@ impl Executor {
             stack::Event::Gossip(event) => self.on_gossip(event),
             stack::Event::Roles(event) => self.on_roles(event),
             stack::Event::Values(event) => self.on_values(event),
-            stack::Event::Disk(event) => self.on_disk(event),
+            stack::Event::Disk(event) => self.on_fitness(event),
             stack::Event::LeaveDone => self.stop(),
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
@@ -468,20 +483,20 @@ impl Executor {
     }
 
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
-    fn on_disk(&mut self, event: disk::Event) {
-        let slow = format!("needs more than {} s for a small write", disk::SLOW.as_secs_f32());
+    fn on_fitness(&mut self, event: disk::Event) {
         let text = match event {
             disk::Event::TestWanted => return self.data_dir.test_speed(),
-            disk::Event::Resting { probation } => format!(
-                "warning: the disk of this machine {slow}; it leaves the vote to machines with better disks, until it has been quick for {} s",
-                probation.as_secs()
-            ),
-            disk::Event::Recovered => "the disk of this machine is quick again".into(),
+            disk::Event::Stalling => fitness::stalling(),
+            disk::Event::Resting { probation } => {
+                let unfitness = self.stack().unfitness(self.now).expect("a rest has a cause");
+                fitness::resting(unfitness.cause, probation)
+            }
+            disk::Event::Recovered => fitness::RECOVERED.into(),
             disk::Event::SlowMember(member) => {
-                let name = self.shared.name_of(member);
-                format!(
-                    "warning: the disk of {name} {slow}; if that lasts, the group continues without it"
-                )
+                fitness::unfit_member(Cause::SlowDisk, &self.shared.name_of(member))
+            }
+            disk::Event::StallingMember(member) => {
+                fitness::unfit_member(Cause::Stalls, &self.shared.name_of(member))
             }
             _ => unreachable!("the core has the same version, so all its events are listed"),
         };
@@ -581,6 +596,11 @@ impl Executor {
     fn announce_holds(&self) {
         let has_any = self.stack().holds().is_some_and(|holds| holds.count() > 0);
         self.shared.has_holds.send_if_modified(|had| std::mem::replace(had, has_any) != has_any);
+    }
+
+    fn announce_fitness(&self) {
+        let state = self.stack().unfitness(self.now);
+        self.shared.unfitness.send_if_modified(|known| std::mem::replace(known, state) != state);
     }
 
     fn announce_values(&self) {

@@ -366,7 +366,7 @@ pub struct Holder {
 /// A message about who votes, and who observes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roles {
-    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub body: ::core::option::Option<roles::Body>,
 }
 /// Nested message and enum types in `Roles`.
@@ -389,6 +389,12 @@ pub mod roles {
         /// These members or absent members never return.
         #[prost(message, tag = "6")]
         Retired(super::Leavers),
+        /// The sender is a member, and its process has recently stood still for this many milliseconds.
+        #[prost(uint32, tag = "7")]
+        StalledMs(u32),
+        /// The sender is a member, and cannot save.
+        #[prost(message, tag = "8")]
+        CannotSave(super::Empty),
     }
 }
 /// Members that are about to stop, so that their places are open, or that never return.

@@ -22,7 +22,10 @@ use roundelay_core::{gossip::Topic, values::Value};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, ready},
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -39,6 +42,7 @@ pub(crate) struct ValueFile {
     /// The last mark that was set, and those that have reached the disk.
     marked: u64,
     durable: UnboundedReceiver<u64>,
+    is_failing: Arc<AtomicBool>,
     writer: BatchWriter<Job>,
 }
 
@@ -61,6 +65,7 @@ struct Writer {
     /// The last mark, until it is on disk.
     mark: Option<u64>,
     durable: UnboundedSender<u64>,
+    is_failing: Arc<AtomicBool>,
     waiting: Vec<Reply<(), String>>,
 }
 
@@ -76,6 +81,7 @@ impl ValueFile {
         };
 
         let (reports, durable) = unbounded_channel();
+        let is_failing = Arc::default();
         let writer = Writer {
             path: path.clone(),
             dir_check,
@@ -83,12 +89,13 @@ impl ValueFile {
             unsaved: BTreeMap::new(),
             mark: None,
             durable: reports,
+            is_failing: Arc::clone(&is_failing),
             waiting: Vec::new(),
         };
 
         let writer =
             BatchWriter::start("roundelay-values", writer).map_err(failed("write", &path))?;
-        Ok(Self { saved, marked: 0, durable, writer })
+        Ok(Self { saved, marked: 0, durable, is_failing, writer })
     }
 
     pub(crate) fn take_saved(&mut self) -> Vec<Arc<Value>> {
@@ -114,6 +121,11 @@ impl ValueFile {
     /// Returns a mark that has reached the disk.
     pub(crate) fn poll_saved(&mut self, cx: &mut Context<'_>) -> Poll<u64> {
         ready!(self.durable.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Returns whether the last write has failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_failing.load(Ordering::Relaxed)
     }
 
     /// Answers when all earlier changes are on disk.
@@ -156,6 +168,8 @@ impl Store for Writer {
     }
 
     fn report(&mut self, written: &Result<(), StorageError>) {
+        self.is_failing.store(written.is_err(), Ordering::Relaxed);
+
         if let Some(mark) = self.mark.take_if(|_| written.is_ok()) {
             // An error means that the node has stopped.
             let _ = self.durable.send(mark);

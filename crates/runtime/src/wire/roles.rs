@@ -20,6 +20,8 @@ pub(super) fn from_roles(message: &Message) -> v1::Roles {
         &Message::Stopping { view, position } => Body::Stopping(v1::Stopping { view, position }),
         Message::SlowDisk(took) => Body::SlowDiskMs(took.as_millis() as u32),
         Message::Retired(instances) => Body::Retired(from_leavers(instances)),
+        Message::Stalled(took) => Body::StalledMs(took.as_millis() as u32),
+        Message::CannotSave => Body::CannotSave(v1::Empty {}),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -36,6 +38,8 @@ pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
         Body::Stopping(v1::Stopping { view, position }) => Message::Stopping { view, position },
         Body::SlowDiskMs(ms) => Message::SlowDisk(Duration::from_millis(ms.into())),
         Body::Retired(leavers) => Message::Retired(to_leavers(&leavers)?),
+        Body::StalledMs(ms) => Message::Stalled(Duration::from_millis(ms.into())),
+        Body::CannotSave(v1::Empty {}) => Message::CannotSave,
     }))
 }
 

@@ -21,7 +21,7 @@ impl Roles {
 
     fn check_phase(&self) {
         match self.phase {
-            Phase::Observing(_) | Phase::Retiring => {
+            Phase::Observing(_) | Phase::Retiring | Phase::Yielding => {
                 assert!(self.observes, "a node that gives up its place serves no clients");
             }
             Phase::Starting | Phase::Member => {
@@ -34,7 +34,8 @@ impl Roles {
     }
 
     fn check_member(&self, view: &View) {
-        assert!(matches!(self.phase, Phase::Member | Phase::Retiring), "a member has a place");
+        let has_place = matches!(self.phase, Phase::Member | Phase::Retiring | Phase::Yielding);
+        assert!(has_place, "a member has a place");
 
         let planned = self.plan().map(|plan| (plan.view, plan.voters.len()));
         assert_eq!(planned, Some((view.number, view.len())), "a member has the plan of its view");

@@ -92,6 +92,8 @@ impl Group {
             | Command::HasDisk
             | Command::SendAll(_)
             | Command::DiskTested(_)
+            | Command::DiskFailed(_)
+            | Command::Stalled(_)
             | Command::Leave => {}
         }
     }
@@ -105,7 +107,7 @@ impl Group {
             let underway = self.change.machine.underway();
             self.drive_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
         }
-        if self.order.is_some() || self.disk.exists() {
+        if self.order.is_some() || self.fitness.has_disk() {
             self.report_pace(cx);
         }
 

@@ -118,7 +118,7 @@ impl Group {
     }
 
     /// Whether a guard, a message or a request would be lost if this member left its view.
-    fn has_clients(&self) -> bool {
+    pub(in crate::stack) fn has_clients(&self) -> bool {
         self.lock.as_ref().is_some_and(|lock| lock.machine.has_clients())
             || self.order.as_ref().is_some_and(|order| order.machine.has_pending_sends())
             || self.holds.as_ref().is_some_and(|holds| holds.machine.has_requests())

@@ -1,21 +1,23 @@
-//! Times one sync on request, by which the core judges the disk.
+//! Times one small write on request, by which the core judges the disk.
 
 use crate::{
     file,
-    host::{clock::wall_time, disk},
+    host::disk,
     storage::{LOCK, writer::Writer},
 };
 use std::{
-    io,
+    io::{self, Write as _},
     path::{Path, PathBuf},
     task::{Context, Poll, ready},
     time::Duration,
 };
 use tokio::time::Instant;
 
+const BLOCK_BYTES: usize = 4096;
+
 pub(super) struct SpeedTest {
     path: PathBuf,
-    writer: Writer<(PathBuf, Instant), Duration>,
+    writer: Writer<(PathBuf, Instant), (Duration, bool)>,
 }
 
 impl SpeedTest {
@@ -27,20 +29,20 @@ impl SpeedTest {
         self.writer.write((self.path.clone(), Instant::now()));
     }
 
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Duration> {
+    /// Returns the duration of the write, and whether it has succeeded.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Duration, bool)> {
         ready!(self.writer.poll(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 }
 
-fn run((path, began): (PathBuf, Instant)) -> Duration {
-    // Only the time matters. The real writes report a disk that fails.
-    drop(touch(&path));
-    began.elapsed()
+fn run((path, began): (PathBuf, Instant)) -> (Duration, bool) {
+    let is_ok = write_block(&path).is_ok();
+    (began.elapsed(), is_ok)
 }
 
-/// Saves a change that needs no space.
-fn touch(path: &Path) -> io::Result<()> {
-    let file = file::options().open(path)?;
-    file.set_modified(wall_time())?;
-    disk::sync_all(&file)
+/// Saves a change that needs space, and leaves the file empty.
+fn write_block(path: &Path) -> io::Result<()> {
+    let mut file = file::options().open(path)?;
+    let written = file.write_all(&[0; BLOCK_BYTES]).and_then(|()| disk::sync_all(&file));
+    written.and(file.set_len(0))
 }

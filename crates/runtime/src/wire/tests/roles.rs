@@ -6,7 +6,7 @@ use std::time::Duration;
 
 impl Random {
     pub(super) fn roles(&mut self) -> roles::Message {
-        match self.below(6) {
+        match self.below(8) {
             0 => return roles::Message::Zone(self.name()),
             1 => {
                 return roles::Message::Leaving(
@@ -20,6 +20,8 @@ impl Random {
                     self.view().members.iter().map(|it| it.life).collect(),
                 );
             }
+            5 => return roles::Message::Stalled(Duration::from_millis(self.below(9000) as u64)),
+            6 => return roles::Message::CannotSave,
             _ => {}
         }
 

@@ -1,0 +1,256 @@
+//! Judges whether this node is fit to vote, so that one bad machine does not hold up the group (V15).
+//!
+//! The driver times a single sync on request. The writes themselves would be no measure, because they differ in size and
+//! in their number of syncs. It also reports each stall of its process. Safety does not depend on this module.
+
+mod stalls;
+#[cfg(test)]
+mod tests;
+
+use crate::{
+    disk::{Event, SLOW},
+    time::Time,
+};
+use core::{mem::take, time::Duration};
+use stalls::Stalls;
+
+/// A sync or a stall of up to this time is harmless. The distance to [`SLOW`] keeps similar machines from counting as
+/// different.
+pub const QUICK: Duration = Duration::from_millis(750);
+/// A node rests until it has been fit for this long. Each further rest doubles the time.
+const PROBATION_MIN: Duration = Duration::from_secs(10);
+/// The limit of that time. A node that has needed no rest for as long starts with the minimum again.
+const PROBATION_MAX: Duration = Duration::from_mins(10);
+/// An observer that wins a place tests its disk first, unless its last result is younger than this.
+const RESULT_LIFETIME: Duration = Duration::from_secs(1);
+
+/// The reason why a node is unfit to vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Cause {
+    /// One sync takes [`SLOW`] or longer.
+    SlowDisk,
+    /// Its saves fail, for example because its disk is full.
+    CannotSave,
+    /// Its process stands still for [`SLOW`] or longer, again and again.
+    Stalls,
+}
+
+/// The state of a node that is unfit, or still rests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Unfitness {
+    /// The reason.
+    pub cause: Cause,
+    /// Whether the cause has ended, and only the rest goes on.
+    pub is_past: bool,
+}
+
+/// A weakness of a machine, which need not make it unfit yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Handicap {
+    pub(crate) cause: Cause,
+    /// The duration of a sync or of a stall. Zero if the node cannot save.
+    pub(crate) delay: Duration,
+}
+
+/// What a member says about itself with one heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The node has no disk, a handicap, or no result since the previous heartbeat.
+    Unknown,
+    Fit,
+    Unfit,
+}
+
+/// The measurements of one node, and its rest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Fitness {
+    /// The duration of the last test. None without a disk, and zero before the first result.
+    last: Option<Duration>,
+    /// Whether that test has failed.
+    has_failed: bool,
+    /// Whether it has ended since the last heartbeat.
+    is_recent: bool,
+    tested_at: Time,
+    running: Option<Test>,
+    stalls: Stalls,
+    /// The reason for the present rest.
+    rest: Option<Cause>,
+    /// The earliest end of the present rest, or the end of the last one.
+    rest_until: Time,
+    probation: Duration,
+}
+
+/// A test of the disk that is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Test {
+    began: Time,
+    /// How long the process has stalled since then. That time is not the fault of the disk.
+    stalled: Duration,
+}
+
+impl Handicap {
+    pub(crate) const CANNOT_SAVE: Self = Self { cause: Cause::CannotSave, delay: Duration::ZERO };
+
+    /// Whether a machine with the other handicap is about as bad a member, or worse.
+    pub(crate) fn is_matched_by(self, other: Self) -> bool {
+        if self.cause == Cause::CannotSave {
+            return other.cause == Cause::CannotSave;
+        }
+        other.delay > self.delay / 2
+    }
+}
+
+// The measurements.
+impl Fitness {
+    pub(crate) fn note_disk(&mut self) {
+        self.last.get_or_insert_default();
+    }
+
+    pub(crate) fn has_disk(&self) -> bool {
+        self.last.is_some()
+    }
+
+    /// Begins a test, unless one is running or the node has no disk.
+    pub(crate) fn begin_test(&mut self, now: Time) -> Option<Event> {
+        if !self.has_disk() || self.running.is_some() {
+            return None;
+        }
+
+        self.running = Some(Test { began: now, stalled: Duration::ZERO });
+        Some(Event::TestWanted)
+    }
+
+    /// Takes the result of a test. A node that rests keeps testing, so this also ends the rest.
+    pub(crate) fn on_tested(&mut self, took: Duration, is_ok: bool, now: Time) -> Option<Event> {
+        let stalled = self.running.take().map_or(Duration::ZERO, |test| test.stalled);
+        let took = took.saturating_sub(stalled);
+
+        self.last = Some(took);
+        self.has_failed = !is_ok;
+        self.is_recent = true;
+        self.tested_at = now;
+
+        if took > QUICK || !is_ok {
+            self.prolong_rest(now);
+        }
+        self.rest.take_if(|_| self.rest_until <= now).map(|_| Event::Recovered)
+    }
+
+    /// Takes a stall that has just ended.
+    pub(crate) fn on_stalled(&mut self, took: Duration, now: Time) -> Option<Event> {
+        if !self.has_disk() || took <= QUICK {
+            return None;
+        }
+
+        if let Some(test) = &mut self.running {
+            test.stalled = test.stalled.saturating_add(took);
+        }
+        self.prolong_rest(now);
+        self.stalls.add(took, now).then_some(Event::Stalling)
+    }
+}
+
+// The judgements.
+impl Fitness {
+    /// Returns why the node is unfit now.
+    pub(crate) fn cause(&self, now: Time) -> Option<Cause> {
+        if self.sync_time(now) >= SLOW {
+            Some(Cause::SlowDisk)
+        } else if self.has_failed {
+            Some(Cause::CannotSave)
+        } else {
+            self.stalls.are_frequent(now).then_some(Cause::Stalls)
+        }
+    }
+
+    pub(crate) fn unfitness(&self, now: Time) -> Option<Unfitness> {
+        let present = self.cause(now);
+        Some(Unfitness { cause: present.or(self.rest)?, is_past: present.is_none() })
+    }
+
+    /// Returns the greatest weakness that the node has shown lately.
+    pub(crate) fn handicap(&self, now: Time) -> Option<Handicap> {
+        let sync = self.last.filter(|took| *took > QUICK);
+        let disk = sync.map(|delay| Handicap { cause: Cause::SlowDisk, delay });
+        let stall = self.stalls.recent(now).map(|delay| Handicap { cause: Cause::Stalls, delay });
+        let failure = self.has_failed.then_some(Handicap::CANNOT_SAVE);
+
+        [disk, stall, failure].into_iter().flatten().max_by_key(|handicap| handicap.delay)
+    }
+
+    /// Returns the verdict for this heartbeat. An older test does not count, because all disks may have slowed down since.
+    ///
+    /// Stalls make a member unfit only if it `can_go`: unlike a slow disk, they leave it the time to finish its locks.
+    pub(crate) fn on_beat(&mut self, can_go: bool, now: Time) -> Verdict {
+        let is_recent = take(&mut self.is_recent);
+
+        match self.cause(now) {
+            Some(Cause::SlowDisk) => Verdict::Unfit,
+            Some(Cause::Stalls) if can_go => Verdict::Unfit,
+            _ if is_recent && self.handicap(now).is_none() => Verdict::Fit,
+            _ => Verdict::Unknown,
+        }
+    }
+
+    /// Whether the process has stalled recently, even once.
+    pub(crate) fn has_stalled(&self, now: Time) -> bool {
+        self.stalls.recent(now).is_some()
+    }
+
+    /// Whether the running test may still make the node rest.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.running.is_some() && !self.is_in_doubt()
+    }
+
+    /// Whether only further tests can show that the node is fit again.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.rest.is_some() || self.has_failed || self.last > Some(QUICK)
+    }
+
+    /// Whether the last test is too old to tell that the node can save.
+    pub(crate) fn is_outdated(&self, now: Time) -> bool {
+        now.since(self.tested_at) >= RESULT_LIFETIME
+    }
+
+    /// The duration of the last test, or of the running one if that is longer.
+    fn sync_time(&self, now: Time) -> Duration {
+        let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled));
+        self.last.max(running).unwrap_or_default()
+    }
+}
+
+// The rest.
+impl Fitness {
+    /// Lets a node outside of the view rest, because it is unfit for this reason.
+    pub(crate) fn rest(&mut self, cause: Cause, now: Time) -> Option<Event> {
+        if self.rest.replace(cause).is_some() {
+            return None;
+        }
+
+        let is_relapse = now.since(self.rest_until) < PROBATION_MAX;
+        let probation = if is_relapse { 2 * self.probation } else { PROBATION_MIN };
+        self.probation = probation.clamp(PROBATION_MIN, PROBATION_MAX);
+
+        self.rest_until = now + self.probation;
+        Some(Event::Resting { probation: self.probation })
+    }
+
+    /// Returns the reason for the present rest, with its last measurement.
+    pub(crate) fn if_resting(&self, now: Time) -> Option<Handicap> {
+        let cause = self.rest?;
+        let delay = match cause {
+            Cause::SlowDisk => self.sync_time(now),
+            Cause::CannotSave => Duration::ZERO,
+            Cause::Stalls => self.stalls.last(),
+        };
+        Some(Handicap { cause, delay })
+    }
+
+    fn prolong_rest(&mut self, now: Time) {
+        if self.rest.is_some() {
+            self.rest_until = now + self.probation;
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The role of a node that is unfit to vote (V15).
+
+use super::{Cx, Phase, Roles};
+use crate::{
+    fitness::{Cause, Handicap},
+    id::NodeId,
+    rules,
+    time::Time,
+};
+
+impl Roles {
+    /// Returns whether this cause can cost the node its place. Only a slow disk does so if the node cannot observe.
+    pub(crate) fn heeds(&self, cause: Cause) -> bool {
+        match cause {
+            Cause::SlowDisk => true,
+            Cause::CannotSave => self.me.is_automatic(),
+            Cause::Stalls => {
+                self.me.is_automatic() && self.plan().is_some_and(|plan| plan.measures_stalls())
+            }
+        }
+    }
+
+    /// Returns whether this node has no place, and judges itself before it asks for one.
+    pub(crate) fn is_judged_as_observer(&self) -> bool {
+        let has_no_place = matches!(self.phase, Phase::Observing(_) | Phase::Joining(_));
+        self.observes && has_no_place && self.judges_observers()
+    }
+
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(self.phase, Phase::Joining(_))
+    }
+
+    /// Takes the handicap of a node that rests. Returns whether it does without a place.
+    pub(crate) fn rests(&mut self, handicap: Option<Handicap>, now: Time) -> bool {
+        let would_report = |member| self.spreading.is_linked(member) || !self.judges_observers();
+        let helps = |own| {
+            let staying = self.plan().map(|plan| self.spreading.leavers.staying(plan));
+            staying.is_none_or(|staying| self.rest.helps(own, &staying.voters, would_report, now))
+        };
+
+        self.rest.is_active = handicap.filter(|it| self.heeds(it.cause)).is_some_and(helps);
+        self.rest.has_cost_place |= self.rest.is_active && !self.observes;
+        self.rest.is_active
+    }
+
+    /// Tells the other nodes of the handicap of this member, so that they can compare theirs with it.
+    pub(crate) fn announce_handicap(&self, handicap: Option<Handicap>, cx: &mut Cx<'_>) {
+        if let Some(handicap) = handicap {
+            self.spreading.send_to_all(handicap.into(), cx);
+        }
+    }
+
+    pub(crate) fn reported_cause(&self, member: NodeId, now: Time) -> Option<Cause> {
+        self.rest.reported(member, now).map(|handicap| handicap.cause)
+    }
+
+    /// Lets a member that stalls send its clients to other members, or serve them again.
+    ///
+    /// Suppose A has accused itself, stops stalling, and grants a lock at once. B and C may have endorsed the accusation
+    /// already, and their next view would end that lock. So A serves nobody while it `is_accused`.
+    pub(crate) fn update_yielding(&mut self, stalls: bool, is_accused: bool, cx: &mut Cx<'_>) {
+        let wants_to_go = stalls && self.can_be_spared(cx.now());
+
+        match self.phase {
+            Phase::Member if wants_to_go => self.enter(Phase::Yielding, cx),
+            Phase::Yielding if !wants_to_go && !is_accused => self.enter(Phase::Member, cx),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn is_yielding(&self) -> bool {
+        self.phase == Phase::Yielding
+    }
+
+    /// Returns whether this member may give up its place for its stalls. One that is about to stop goes anyway.
+    pub(crate) fn can_be_spared(&self, now: Time) -> bool {
+        let Some(plan) = self.plan() else { return false };
+
+        let staying = self.spreading.leavers.staying(plan).voters;
+        self.heeds(Cause::Stalls)
+            && !self.is_departing()
+            && self.rest.can_spare(&self.me.name, plan, &staying, now)
+    }
+
+    /// False only in the replay of an earlier version.
+    fn judges_observers(&self) -> bool {
+        rules::known_to(self.me.instance) >= rules::FITNESS
+    }
+}

@@ -1,0 +1,145 @@
+//! Connects the fitness of a node to the view change and to the role (V15). A group without roles keeps its unfit members.
+
+use super::{Cx, Stack};
+use crate::{
+    disk::Event,
+    fitness::{Cause, Unfitness},
+    holds::Holds,
+    multicast::Multicast,
+    scheduler::Scheduler,
+    time::Time,
+    values::Values,
+};
+use core::time::Duration;
+
+impl Stack {
+    /// Returns why this node is unfit to vote, or why it still rests. The group may keep it as a member nevertheless.
+    pub fn unfitness(&self, now: Time) -> Option<Unfitness> {
+        self.group.as_ref()?.fitness.unfitness(now)
+    }
+
+    pub(super) fn on_fitness_beat(&mut self, cx: &mut Cx<'_>) {
+        self.report_fitness(cx);
+
+        if self.needs_test()
+            && let Some(group) = &mut self.group
+        {
+            group.test_disk(cx);
+        }
+        self.update_rest(cx);
+    }
+
+    /// A join waits for the first test, so that the restart of a slow machine does not hold up the group again.
+    pub(super) fn on_disk_found(&mut self, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+
+        group.fitness.note_disk();
+        group.test_disk(cx);
+        self.update_rest(cx);
+    }
+
+    pub(super) fn on_disk_tested(&mut self, took: Duration, is_ok: bool, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+
+        if let Some(event) = group.fitness.on_tested(took, is_ok, cx.now()) {
+            cx.emit(event.into());
+        }
+        self.update_rest(cx);
+
+        if self.is_dormant_volunteer() {
+            self.update_role(cx);
+        }
+    }
+
+    pub(super) fn on_stalled(&mut self, took: Duration, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+
+        if let Some(event) = group.fitness.on_stalled(took, cx.now()) {
+            cx.emit(event.into());
+        }
+        self.update_rest(cx);
+    }
+
+    /// Keeps an unfit node out of the view, if that helps the group.
+    pub(super) fn update_rest(&mut self, cx: &mut Cx<'_>) {
+        let (Some(group), Some(role)) = (&mut self.group, &mut self.role) else { return };
+        let roles = &mut role.roles.machine;
+        let now = cx.now();
+
+        let is_outside = group.change.machine.is_outside() || roles.is_judged_as_observer();
+        if let Some(cause) = group.fitness.cause(now).filter(|it| is_outside && roles.heeds(*it))
+            && let Some(event) = group.fitness.rest(cause, now)
+        {
+            cx.emit(event.into());
+        }
+
+        let rests = roles.rests(group.fitness.if_resting(now), now);
+        let waits = rests || group.fitness.is_undecided();
+        group.change.step(cx, |change, cx| change.postpone_join(waits, cx));
+    }
+
+    /// Tests the disk of an observer that has just won a place. Returns whether it has to wait for the result.
+    ///
+    /// An idle observer writes nothing, so it may not know that its disk is full. The saves of a join would end it.
+    pub(super) fn test_volunteer(&mut self, cx: &mut Cx<'_>) -> bool {
+        let is_volunteer = self.is_dormant_volunteer();
+        let Some(group) = self.group.as_mut().filter(|_| is_volunteer) else { return false };
+
+        if group.fitness.is_outdated(cx.now()) {
+            group.test_disk(cx);
+        }
+        group.fitness.is_undecided()
+    }
+
+    /// Tells the other nodes of a handicap, and decides whom the next beat accuses.
+    fn report_fitness(&mut self, cx: &mut Cx<'_>) {
+        let (Some(group), Some(role)) = (&mut self.group, &mut self.role) else { return };
+        let now = cx.now();
+
+        if group.change.machine.view().is_some() {
+            let handicap = group.fitness.handicap(now);
+            let stalls = group.fitness.cause(now) == Some(Cause::Stalls);
+            let is_accused = group.change.machine.is_accused();
+            role.roles.step(cx, |roles, cx| {
+                roles.announce_handicap(handicap, cx);
+                roles.update_yielding(stalls, is_accused, cx);
+            });
+        }
+
+        // A removal ends the guards of a member. One that yields gets no new ones, so it waits for the last of them.
+        let roles = &role.roles.machine;
+        let can_go = roles.is_yielding() && roles.can_be_spared(now) && !group.has_clients();
+
+        let verdict = group.fitness.on_beat(can_go, now);
+        for member in group.change.machine.set_verdict(verdict) {
+            let stalls = roles.reported_cause(member, now) == Some(Cause::Stalls);
+            let event = if stalls { Event::StallingMember } else { Event::SlowMember };
+            cx.emit(event(member).into());
+        }
+    }
+
+    /// Whether a write is waiting, another member calls itself unfit, or this node is in doubt. An idle node writes nothing.
+    fn needs_test(&self) -> bool {
+        let (Some(group), Some(role)) = (&self.group, &self.role) else { return false };
+        let change = &group.change.machine;
+
+        let holds_up_others = change.view().is_some_and(|view| view.len() > 1);
+        let writes_matter = holds_up_others || role.roles.machine.is_judged_as_observer();
+
+        (writes_matter && self.awaits_disk())
+            || change.hears_of_unfit_member()
+            || group.fitness.is_in_doubt()
+    }
+
+    fn is_dormant_volunteer(&self) -> bool {
+        let roles = self.role.as_ref().map(|role| &role.roles.machine);
+        self.is_dormant() && roles.is_some_and(|it| it.is_judged_as_observer() && it.is_joining())
+    }
+
+    fn awaits_disk(&self) -> bool {
+        self.order().is_some_and(Multicast::awaits_disk)
+            || self.holds().is_some_and(Holds::awaits_disk)
+            || self.scheduler().is_some_and(Scheduler::awaits_disk)
+            || self.values().is_some_and(Values::awaits_disk)
+    }
+}
