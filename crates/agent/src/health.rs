@@ -10,6 +10,7 @@ mod disk;
 pub(crate) mod doctor;
 mod evidence;
 mod finding;
+mod fitness;
 mod fleet;
 mod inspector;
 pub(crate) mod jobs;

@@ -2,6 +2,7 @@
 
 mod absences;
 pub(crate) mod examine;
+pub(crate) mod fitness;
 pub(crate) mod order_wait;
 mod replacements;
 pub(crate) mod roster;
@@ -117,6 +118,7 @@ impl StatusSource {
             observer: node.observes(),
             promotion: self.roster.own_promotion().await.into(),
             size: node.plan().and_then(|plan| plan.size).unwrap_or(0) as u32,
+            unfit: fitness::unfitness(node),
             provisional,
             features: Some(v1::Features { send_ids }),
             unanswered,

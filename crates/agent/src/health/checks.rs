@@ -4,10 +4,9 @@ use super::{
     causes::Causes,
     certificate::certificate,
     data,
-    disk::disk,
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, Verdict, finding},
-    fleet, jobs, locks, nodes, others,
+    fitness, fleet, jobs, locks, nodes, others,
     probe::Probe,
 };
 use roundelay::host::clock::wall_time;
@@ -53,8 +52,8 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
         finding(Check::Versions, "", versions(status, &answers)),
         finding(Check::Clocks, "", clocks(&answers)),
         finding(Check::Certificate, "", certificate),
-        finding(Check::Disk, "", disk(examined.disk.as_ref())),
     ]);
+    findings.extend(fitness::check("", examined));
     findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));
     let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));

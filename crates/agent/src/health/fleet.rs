@@ -20,7 +20,7 @@ pub(super) fn check(list: &v1::MembersResponse) -> impl Iterator<Item = Finding>
     [size, storage(nodes), zones(nodes), dispensable(nodes)].into_iter().flatten()
 }
 
-/// Returns an observer for each place that should have been filled. A slow disk may keep it out.
+/// Returns an observer for each place that should have been filled. It may be unfit to vote.
 pub(super) fn awaited_observers(list: &v1::MembersResponse) -> impl Iterator<Item = &v1::Member> {
     let members = list.members.iter().filter(|node| node.member).count();
     let wanted = list.size.map_or(0, |size| size.wanted as usize);
@@ -36,7 +36,7 @@ fn too_few(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
     }
 
     let remedy = if !observers(nodes, Promotion::Possible).is_empty() {
-        "Observers are promoted within seconds, if the group has a majority, they can reach all members, and their disks are not slow"
+        "Observers are promoted within seconds, if the group has a majority, they can reach all members, and they are fit to vote"
     } else if lacking_storage(nodes).is_some() {
         "No observer has the storage of the members, see below"
     } else {

@@ -1,14 +1,17 @@
-//! Checks the keys and the disks of the other members.
+//! Checks the keys and the fitness of the other members.
 
 use super::{
     certificate::certificate,
-    disk::disk,
     evidence::Evidence,
     finding::{Check, finding},
+    fitness,
     probe::Probe,
 };
 use roundelay::host::clock::wall_time;
-use roundelay_client::{api::v1::Finding, description::observed};
+use roundelay_client::{
+    api::v1::{Finding, Severity},
+    description::observed,
+};
 use roundelay_program::output::first_names;
 
 /// Returns the problems of the other members.
@@ -29,14 +32,13 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
             _ => continue,
         };
 
-        for (check, verdict) in [
-            (Check::Certificate, certificate(examined.certificate.as_ref(), wall_time())),
-            (Check::Disk, disk(examined.disk.as_ref())),
-        ] {
-            if let Err(problem) = verdict {
-                findings.push(finding(check, name, Err(problem.prefixed(&format!("on {name}: ")))));
-            }
+        if let Err(problem) = certificate(examined.certificate.as_ref(), wall_time()) {
+            let problem = problem.prefixed(&format!("on {name}: "));
+            findings.push(finding(Check::Certificate, name, Err(problem)));
         }
+
+        let of_fitness = fitness::check(name, examined).into_iter();
+        findings.extend(of_fitness.filter(|it| it.severity() != Severity::Good));
     }
     findings
 }

@@ -240,10 +240,10 @@ impl Acquirer {
         Some(Grant::Relayed(Box::new(lock)))
     }
 
-    /// Whether the member that has granted a lock misses another one (L17).
+    /// Whether this node or the member that has granted a lock sees a risk to its guard (L17).
     pub(crate) async fn advises_hold(&self, grant: &Grant) -> bool {
-        if let Grant::Relayed(lock) = grant {
-            return lock.granted.advises_hold;
+        if matches!(grant, Grant::Relayed(lock) if lock.granted.advises_hold) {
+            return true;
         }
 
         let mut advice = self.advice.lock().await;

@@ -65,6 +65,7 @@ impl Examiner {
         let future_topics = self.messages.rumors.future_topics();
         v1::ExamineResponse {
             future_topics,
+            unfit: super::fitness::unfitness(&self.node),
             disk,
             certificate,
             failed_links,

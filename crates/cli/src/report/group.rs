@@ -15,6 +15,8 @@ pub(crate) struct AgentStatus {
     /// Whether an observer can become a member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) promotion: Option<Promotion>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unfit: Option<UnfitLine>,
     /// The number of members that the group keeps, if it has a size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) size: Option<u32>,
@@ -48,6 +50,15 @@ pub(crate) struct AgentStatus {
     pub(crate) holds: Option<HoldsLine>,
 }
 
+/// The reason why a machine is unfit to vote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct UnfitLine {
+    cause: String,
+    past: bool,
+    #[serde(skip)]
+    text: String,
+}
+
 /// A member that delays ordered messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct WaitLine {
@@ -72,6 +83,12 @@ impl AgentStatus {
     }
 }
 
+impl From<v1::Unfitness> for UnfitLine {
+    fn from(v1::Unfitness { cause, past, text }: v1::Unfitness) -> Self {
+        Self { cause, past, text }
+    }
+}
+
 impl From<v1::MissingMember> for MissingLine {
     fn from(v1::MissingMember { name, member, silent_ms }: v1::MissingMember) -> Self {
         Self { name, member, silent_ms }
@@ -91,6 +108,7 @@ impl From<v1::StatusResponse> for AgentStatus {
         Self {
             role,
             promotion: Promotion::from_api(status.promotion()),
+            unfit: status.unfit.map(UnfitLine::from),
             size: Some(status.size).filter(|size| *size > 0),
             node: status.node,
             listen: status.listen,
@@ -128,7 +146,9 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         }
         (None, _) => "not in a group at the moment".into(),
     });
-    if let (Some(promotion), Some(size)) = (status.promotion, status.size) {
+    if let Some(unfit) = &status.unfit {
+        lines.push(escape(&unfit.text));
+    } else if let (Some(promotion), Some(size)) = (status.promotion, status.size) {
         lines.push(format!("the group keeps {size} members; this agent {}", promotion.describe()));
     }
     lines.extend(status.stray_problem());

@@ -938,6 +938,22 @@ pub struct StatusResponse {
     /// Not set by version 0.1.2 and earlier, nor by an agent that waits for its list of machines.
     #[prost(message, optional, tag = "37")]
     pub readiness: ::core::option::Option<Readiness>,
+    /// Set while the machine of the agent is unfit to vote.
+    #[prost(message, optional, tag = "50")]
+    pub unfit: ::core::option::Option<Unfitness>,
+}
+/// Why a machine is unfit to vote. It then observes, unless the group needs it as a member.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Unfitness {
+    /// "slow_disk", "cannot_save" or "stalls". Later versions may add causes.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    /// Whether the cause has ended, and the machine only waits until it may return.
+    #[prost(bool, tag = "2")]
+    pub past: bool,
+    /// The same for people.
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
 }
 /// The things that an agent vouches for. It has no doubt about those that are not set.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1092,6 +1108,9 @@ pub struct ExamineResponse {
     /// Not set without a data directory.
     #[prost(message, optional, tag = "1")]
     pub disk: ::core::option::Option<Disk>,
+    /// As in StatusResponse.
+    #[prost(message, optional, tag = "50")]
+    pub unfit: ::core::option::Option<Unfitness>,
     /// Not set if the agent has neither a group key nor a certificate.
     #[prost(message, optional, tag = "2")]
     pub certificate: ::core::option::Option<Certificate>,
