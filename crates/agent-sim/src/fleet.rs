@@ -52,12 +52,14 @@ pub(crate) struct Fleet {
 }
 
 /// A machine, and the state of its service.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Host {
     machine: Arc<Machine>,
     is_observer: bool,
     storage: Storage,
     /// Whether it is switched off for good.
     is_gone: bool,
+    is_starved: bool,
     agent: Option<(Arc<Process>, mpsc::Receiver<String>)>,
     request: Request,
     /// The index in [`STOP_STEPS`], while its agent stops.
@@ -115,6 +117,7 @@ impl Fleet {
             is_observer,
             storage: self.setup.storage,
             is_gone: false,
+            is_starved: false,
             agent: None,
             request: Request::Run,
             step: None,
@@ -163,9 +166,13 @@ impl Fleet {
         self.hosts[at].step == Some(step)
     }
 
-    /// Whether the last agent of a machine has printed this text.
+    /// Returns the lines of the last agent of a machine.
+    pub(crate) fn printed(&self, at: usize) -> &[String] {
+        &self.hosts[at].printed
+    }
+
     pub(crate) fn has_printed(&self, at: usize, text: &str) -> bool {
-        self.hosts[at].printed.iter().any(|line| line.contains(text))
+        self.printed(at).iter().any(|line| line.contains(text))
     }
 
     /// Starts the agent, unless it runs.
@@ -210,6 +217,15 @@ impl Fleet {
         if let Some(agent) = self.agent(at) {
             self.impair(at, "SIGSTOP", Impairment::Frozen);
             agent.set_frozen(true);
+        }
+    }
+
+    /// Lets the agents of a machine run for only 0.2 s in every two seconds.
+    pub(crate) fn starve(&mut self, at: usize) {
+        self.impair(at, "starved", Impairment::Starved);
+        self.hosts[at].is_starved = true;
+        if let Some(agent) = self.agent(at) {
+            agent.set_starved(true);
         }
     }
 
@@ -315,17 +331,19 @@ impl Fleet {
         self.hosts[at].may_fail = true;
     }
 
-    /// Repairs the network and the disks, and resumes frozen agents.
+    /// Repairs the network and the disks, and resumes frozen and starved agents.
     pub(crate) fn heal(&mut self) {
         trace::note("heal");
         self.world.network().heal();
         self.judge.record_heal();
 
-        for host in &self.hosts {
+        for host in &mut self.hosts {
+            host.is_starved = false;
             host.machine.disk().delay = self.setup.disk_delay;
             host.machine.disk().is_full = false;
             if let Some((agent, _)) = &host.agent {
                 agent.set_frozen(false);
+                agent.set_starved(false);
             }
         }
     }
@@ -414,6 +432,7 @@ impl Fleet {
 
         let agent =
             self.world.spawn(&host.machine, "agent", agent::main(host.flags.clone(), printed));
+        agent.set_starved(host.is_starved);
         host.agent = Some((Arc::clone(&agent), output));
         agent
     }

@@ -143,6 +143,16 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    /// Returns the machines that have been starved at some time since this one.
+    pub(crate) fn starved_since(&self, time: Duration) -> BTreeSet<String> {
+        let entries = self.entries.borrow();
+        let is_repair = |it: &&Entry| it.fact == Fact::Healed && it.time <= time;
+
+        let unrepaired = entries.iter().rev().take_while(|it| !is_repair(it));
+        let starved = unrepaired.filter(|it| it.fact == Fact::Impaired(Impairment::Starved));
+        starved.map(|entry| entry.machine.clone()).collect()
+    }
+
     pub(crate) fn was_member_since(&self, machine: &str, time: Duration) -> bool {
         self.is_member(machine) || self.has_hit(machine, time, &[Fact::Removed])
     }

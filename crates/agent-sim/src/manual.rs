@@ -12,6 +12,11 @@ pub(crate) const REMOVAL: Duration = secs(4);
 /// The lock of a dead machine is free after this time.
 pub(crate) const FAILOVER: Duration = millis(12_200);
 
+/// "Unfit machines" in `docs/group-rules.md`: after this time, a starved member no longer slows the others down.
+pub(crate) const REPLACEMENT: Duration = secs(30);
+/// Their calls then take at most this many times as long as in a healthy group.
+pub(crate) const STARVED_SLOWDOWN: u32 = 2;
+
 /// "When the agent is away" in `docs/scripts.md`: the wait of a call without a time limit.
 pub(crate) const RESTART_MAX: Duration = secs(30);
 /// The time that a request for a lock gives the agent beyond its limit.

@@ -33,11 +33,12 @@ enum Fault {
     PacketLoss,
     SlowUplink,
     Freeze,
+    Starve,
     SlowDisk,
     FullDisk,
 }
 
-const FAULTS: [Fault; 21] = [
+const FAULTS: [Fault; 22] = [
     Fault::TerminateAll,
     Fault::Terminate,
     Fault::Terminate,
@@ -57,6 +58,7 @@ const FAULTS: [Fault; 21] = [
     Fault::PacketLoss,
     Fault::SlowUplink,
     Fault::Freeze,
+    Fault::Starve,
     Fault::SlowDisk,
     Fault::FullDisk,
 ];
@@ -66,19 +68,34 @@ struct Scenario {
     dice: Dice,
 }
 
-/// Runs one or two rounds of up to four faults, which overlap.
+/// Runs one or two rounds of up to four faults, which overlap. Some fleets begin with a round of starved machines.
 pub(crate) fn run(seed: u64) -> Outcome {
     let mut dice = Dice::new(seed);
     let trial = Trial::new(Setup::draw(&mut dice), dice.fork());
     let mut scenario = Scenario { trial, dice };
 
-    if scenario.round() && scenario.dice.one_in(2) {
+    if scenario.maybe_starve() && scenario.round() && scenario.dice.one_in(2) {
         scenario.round();
     }
     scenario.trial.fleet.judge.outcome()
 }
 
 impl Scenario {
+    /// Returns whether another round can follow.
+    fn maybe_starve(&mut self) -> bool {
+        let judges_stalls = self.trial.fleet.setup.has_witnesses();
+        if !judges_stalls || !self.dice.one_in(6) {
+            return true;
+        }
+
+        if self.dice.one_in(3) {
+            self.trial.starve_all();
+        } else {
+            self.trial.starve_one();
+        }
+        self.trial.recover()
+    }
+
     fn round(&mut self) -> bool {
         self.trial.fleet.wait(self.dice.up_to(secs(2)));
 
@@ -164,6 +181,7 @@ impl Scenario {
                 Fault::PacketLoss => fleet.lose_packets(at, self.dice.pick(&[20, 35, 60])),
                 Fault::SlowUplink => fleet.throttle(at, self.dice.pick(&[10_000, 100_000])),
                 Fault::Freeze => fleet.freeze(at),
+                Fault::Starve => fleet.starve(at),
                 Fault::SlowDisk => fleet.slow_down_disk(at, self.dice.time(&[500, 6_000])),
                 Fault::FullDisk => fleet.fill_disk(at),
             }

@@ -19,6 +19,7 @@ mod redundancy;
 mod rotation;
 mod slow_disks;
 mod slow_readers;
+mod starved;
 mod stopping;
 mod storage;
 mod timeouts;

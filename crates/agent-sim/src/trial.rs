@@ -1,5 +1,7 @@
 //! A fleet under load. After each round of faults, it has to work again, and to have all that it has confirmed.
 
+mod starving;
+
 use crate::{
     dice::Dice,
     fleet::{Fleet, List, Program, STOP_MAX, Setup},

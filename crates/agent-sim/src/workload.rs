@@ -91,6 +91,12 @@ impl Workload {
         }
     }
 
+    /// Sends one ordered message.
+    pub(crate) async fn send_one(self: Rc<Self>, machine: String, dice: Dice) {
+        let mut user = User::connect(machine, self.setup, dice).await;
+        self.order.send_new(&mut user).await;
+    }
+
     /// Checks that this machine has everything that was confirmed on any machine.
     pub(crate) async fn audit(self: Rc<Self>, machine: String, dice: Dice) {
         let user = User::connect(machine, self.setup, dice).await;

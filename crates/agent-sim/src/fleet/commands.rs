@@ -60,6 +60,10 @@ impl Fleet {
         program.result.take().expect("the program hangs, or was killed")
     }
 
+    pub(crate) fn end<T>(&mut self, program: &Program<T>) {
+        self.world.kill(&program.process);
+    }
+
     /// Runs a program to its end.
     pub(crate) fn run<T: 'static>(
         &mut self,

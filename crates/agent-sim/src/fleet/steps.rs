@@ -2,7 +2,7 @@
 
 use super::{Fleet, Program, STOP_MAX, calls, connect};
 use crate::{judge::Fact, secs, trace};
-use roundelay_client::{Error, api::v1};
+use roundelay_client::{Error, Schedule, Turn, api::v1};
 use std::time::Duration;
 
 impl Fleet {
@@ -58,6 +58,18 @@ impl Fleet {
 
         assert!(self.run_until(secs(60), |_| !grant.is_empty()));
         holder
+    }
+
+    /// Runs a new job, and returns how long that has taken. A job that fails takes for ever.
+    pub(crate) fn time_job(&mut self, at: usize) -> Duration {
+        let began = trace::now();
+        let has_run = self.call(at, async move |client| {
+            let name = format!("timed{}", began.as_millis());
+            let job = client.with_timeout(secs(20)).job(&name, Schedule::Every(secs(3600)));
+            let Ok(Turn::Due(guard)) = job.timezone("UTC").await else { return false };
+            guard.finish(0).await.is_ok()
+        });
+        if has_run { trace::now().saturating_sub(began) } else { Duration::MAX }
     }
 
     /// Sends a message with its text as the id, and returns its position.

@@ -53,6 +53,8 @@ pub(crate) enum Impairment {
     Fading,
     PacketLoss,
     Frozen,
+    /// Its agent stalls again and again, but never for so long that it counts as silent.
+    Starved,
     SlowUplink,
     SlowDisk,
     FullDisk,

@@ -3,7 +3,7 @@
 use super::{
     Fact,
     Impairment::{
-        self, CutOff, Fading, FarEnd, Frozen, FullDisk, PacketLoss, SlowDisk, SlowUplink,
+        self, CutOff, Fading, FarEnd, Frozen, FullDisk, PacketLoss, SlowDisk, SlowUplink, Starved,
     },
 };
 use crate::trace;
@@ -97,7 +97,7 @@ impl Machines {
 
     /// Returns the machines whose agents can answer a message in time. That needs no disk.
     pub(super) fn responsive(&self) -> BTreeSet<String> {
-        &self.running() - &self.impaired(&[Frozen, SlowUplink, PacketLoss])
+        &self.running() - &self.impaired(&[Frozen, Starved, SlowUplink, PacketLoss])
     }
 
     /// Returns the machines whose agents can do all of their work, as far as the network lets them.
@@ -105,9 +105,9 @@ impl Machines {
         &(&self.responsive() - &self.slow()) - &self.asked_to_stop
     }
 
-    /// Returns the machines whose agents run, but have trouble with their disk or uplink.
+    /// Returns the machines whose agents run, but have trouble with their processor, disk or uplink.
     pub(super) fn slow(&self) -> BTreeSet<String> {
-        self.impaired(&[SlowDisk, FullDisk, SlowUplink, PacketLoss])
+        self.impaired(&[Starved, SlowDisk, FullDisk, SlowUplink, PacketLoss])
     }
 
     pub(super) fn with_bad_network(&self) -> BTreeSet<String> {

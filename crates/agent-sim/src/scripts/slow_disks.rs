@@ -5,7 +5,7 @@ use crate::{
     fleet::{Fleet, Setup, Storage, calls},
     millis, secs, trace,
 };
-use roundelay_client::{Schedule, Turn, api::v1};
+use roundelay_client::api::v1;
 use std::time::Duration;
 
 const SLOW: Duration = secs(6);
@@ -13,14 +13,7 @@ const SLOW: Duration = secs(6);
 impl Fleet {
     /// Runs a new job, and returns whether it has succeeded within two seconds.
     fn runs_job_promptly(&mut self, at: usize) -> bool {
-        let began = trace::now();
-        let has_run = self.call(at, async move |client| {
-            let name = format!("job{}", began.as_millis());
-            let job = client.with_timeout(secs(20)).job(&name, Schedule::Every(secs(3600)));
-            let Ok(Turn::Due(guard)) = job.timezone("UTC").await else { return false };
-            guard.finish(0).await.is_ok()
-        });
-        has_run && trace::now() < began + secs(2)
+        self.time_job(at) < secs(2)
     }
 
     /// Runs one job after the other for this time.

@@ -35,6 +35,10 @@ use tokio::{
     time::{Instant, advance, sleep, sleep_until},
 };
 
+/// A starved process runs only at the beginning of each period.
+const STARVED_PERIOD_MS: u128 = 2000;
+const STARVED_RUN_MS: u128 = 200;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Exit(i32),
@@ -59,9 +63,17 @@ pub(crate) struct Process {
 #[derive(Default)]
 struct State {
     is_frozen: bool,
+    starved_since: Option<Duration>,
     has_databases: bool,
     handlers: BTreeMap<i32, mpsc::UnboundedSender<()>>,
     ending: Option<Ending>,
+}
+
+impl State {
+    fn stands_still(&self) -> bool {
+        let in_period = |since| trace::now().saturating_sub(since).as_millis() % STARVED_PERIOD_MS;
+        self.is_frozen || self.starved_since.is_some_and(|it| in_period(it) >= STARVED_RUN_MS)
+    }
 }
 
 /// A process with its tasks. Dropping this kills it.
@@ -115,7 +127,7 @@ impl Running {
     /// Runs the tasks from now until a true time.
     pub(super) fn run_until(&self, end: Duration) {
         let process = &self.process;
-        if lock(&process.state).is_frozen || process.ending().is_some() {
+        if lock(&process.state).stands_still() || process.ending().is_some() {
             return;
         }
 
@@ -150,6 +162,11 @@ impl Process {
 
     pub(crate) fn set_frozen(&self, is_frozen: bool) {
         lock(&self.state).is_frozen = is_frozen;
+    }
+
+    pub(crate) fn set_starved(&self, is_starved: bool) {
+        let since = &mut lock(&self.state).starved_since;
+        *since = is_starved.then(|| since.unwrap_or_else(trace::now));
     }
 
     /// Sends SIGTERM, which kills a process that does not catch it yet.

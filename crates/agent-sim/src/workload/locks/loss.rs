@@ -30,6 +30,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (outage > survived, Excuse::HolderCutOff),
         (has_left(judge, holder), Excuse::AgentLeft),
         (is_ordinary(judge, holder) && has_lost_member(judge, holder), Excuse::NotYetAHold),
+        (began_in_stall(judge, holder), Excuse::NotYetAHold),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
         (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
@@ -88,6 +89,16 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
         || judge.has_hit(machine, granted.saturating_sub(AFTER_FAILURE), &broken_links)
         || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()
+}
+
+/// Whether the first lease of an ordinary lock has run out, because its own agent or the member that has granted it stalls.
+fn began_in_stall(judge: &Judge, holder: &Holder) -> bool {
+    let Holder { machine, granted, is_on_member, .. } = holder;
+    let may_have_granted = |it: &String| !is_on_member && judge.was_member_since(it, *granted);
+
+    holder.request.ttl.is_none()
+        && trace::now() <= *granted + LEASE
+        && judge.starved_since(*granted).iter().any(|it| it == machine || may_have_granted(it))
 }
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {

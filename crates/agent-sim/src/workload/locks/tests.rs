@@ -115,6 +115,14 @@ fn slow_disk_excuses_only_the_holders_that_began_on_it() {
 }
 
 #[test]
+fn stalls_of_another_member_excuse_no_holder() {
+    let starved = |machine| [(machine, Fact::Impaired(Impairment::Starved))];
+    loss_after(&starved("n0"), &[], true).expect_excuses(&[Excuse::HolderCutOff]);
+    loss_after(&[], &starved("n0"), true).expect_excuses(&[Excuse::NotYetAHold]);
+    loss_after(&starved("n1"), &[], true).expect_violation("lost");
+}
+
+#[test]
 fn removal_excuses_a_holder_only_without_a_key() {
     let removal = [("n0", Fact::Removed)];
     loss_after(&[], &removal, false).expect_excuses(&[Excuse::CannotObserve]);

@@ -1,0 +1,231 @@
+//! A machine whose agent stalls again and again gives up its vote, unless the group needs it, and loses no lock by that.
+
+use super::{before_start, on_fleet, under_load};
+use crate::{
+    fleet::{Fleet, Program, Setup, Storage, calls, connect},
+    manual::REPLACEMENT,
+    millis, secs,
+    trial::Trial,
+};
+use roundelay_client::api::v1::{self, lock_event::Kind};
+use tokio::time::{sleep, timeout};
+
+const STALLS: &str = "stalls again and again";
+
+impl Fleet {
+    fn has_member(&self, at: usize) -> bool {
+        self.judge.is_member(self.name(at))
+    }
+
+    fn unfit(&mut self, at: usize) -> Option<v1::Unfitness> {
+        self.run(at, async {
+            let status = calls().await.unwrap().status(v1::StatusRequest::default()).await;
+            status.unwrap().into_inner().unfit
+        })
+    }
+
+    /// Starts a program that keeps an ordinary lock for this many seconds. It returns false if it loses the lock.
+    fn hold_ordinary(&mut self, at: usize, seconds: u64) -> Program<bool> {
+        let lock = self.name(at).to_owned();
+
+        self.spawn(at, async move {
+            let mut calls = calls().await.unwrap();
+            let request = v1::LockRequest { lock, ..<_>::default() };
+            let mut events = calls.lock(request).await.unwrap().into_inner();
+
+            let lost = async {
+                while let Ok(Some(event)) = events.message().await
+                    && !matches!(event.kind, Some(Kind::Lost(_)))
+                {}
+            };
+            timeout(secs(seconds), lost).await.is_err()
+        })
+    }
+
+    /// Returns three members and an observer that can be promoted, which is the last one.
+    fn with_successor(&mut self) -> [usize; 4] {
+        self.start_all(&[0, 1, 2]);
+        self.run(0, async {
+            calls().await.unwrap().resize(v1::ResizeRequest { size: 3 }).await.unwrap();
+        });
+
+        let observer = self.add_machine(false);
+        self.start_all(&[observer]);
+        self.wait(secs(3));
+        [0, 1, 2, observer]
+    }
+}
+
+#[test]
+fn observer_replaces_a_starved_member() {
+    for starved in [0, 2] {
+        before_start(Setup::of(3), |fleet| {
+            let [.., observer] = fleet.with_successor();
+            let holder = fleet.hold(starved, "service");
+            let healthy = fleet.time_job(1);
+
+            fleet.starve(starved);
+            fleet.wait(REPLACEMENT);
+            assert!(!fleet.has_member(starved) && fleet.has_member(observer));
+            assert!(fleet.time_job(1) <= 2 * healthy);
+
+            let view = fleet.judge.newest_view();
+            fleet.wait(secs(30));
+            assert!(holder.is_running() && fleet.judge.newest_view() == view);
+        });
+    }
+}
+
+#[test]
+fn starved_machine_names_the_cause_and_returns() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+
+        assert!(fleet.has_printed(0, &format!("n2 {STALLS}")));
+        assert!(fleet.has_printed(2, &format!("this machine {STALLS}")));
+        assert!((0..3).all(|at| !fleet.has_printed(at, "the disk of")));
+        assert_eq!(fleet.unfit(2).unwrap().cause, "stalls");
+        assert!(fleet.doctor(2).unwrap().iter().any(|it| it.contains(STALLS)));
+
+        fleet.heal();
+        fleet.wait(secs(20));
+        assert!(fleet.has_member(2) && fleet.unfit(2).is_none());
+
+        // A relapse doubles the delay.
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        fleet.heal();
+        fleet.wait(secs(15));
+        assert!(!fleet.has_member(2) && fleet.unfit(2).unwrap().past);
+    });
+}
+
+#[test]
+fn starved_member_stays_until_its_ordinary_lock_ends() {
+    on_fleet(Setup::of(3), |fleet| {
+        let on_starved = fleet.hold_ordinary(2, 40);
+        let on_healthy = fleet.hold_ordinary(0, 60);
+        fleet.wait(secs(1));
+
+        fleet.starve(2);
+        assert!(fleet.join(on_starved));
+        assert!(fleet.join(on_healthy));
+        assert!(!fleet.has_member(2));
+    });
+}
+
+#[test]
+fn hold_outlasts_the_move_to_a_distant_member() {
+    on_fleet(Setup { latency: millis(60), ..Setup::of(3) }, |fleet| {
+        let holder = fleet.hold(2, "service");
+        fleet.starve(2);
+        fleet.wait(2 * REPLACEMENT);
+        assert!(holder.is_running() && !fleet.has_member(2));
+    });
+}
+
+#[test]
+fn starved_observer_keeps_a_lock_that_is_granted_during_a_stall() {
+    on_fleet(Setup { latency: millis(60), ..Setup::of(3) }, |fleet| {
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+
+        // The releases fall on all parts of the period of two seconds.
+        for release in (0..8).map(|step| secs(5) + step * millis(250)) {
+            fleet.spawn(0, async move {
+                let guard = connect().await.lock("service").await.unwrap();
+                sleep(release).await;
+                guard.release().await.unwrap();
+            });
+            fleet.wait(millis(500));
+
+            let keeps_lock = fleet.call(2, async |client| {
+                let guard = client.lock("service").await.unwrap();
+                let is_kept = timeout(secs(6), guard.lost()).await.is_err();
+                is_kept && guard.release().await.is_ok()
+            });
+            assert!(keeps_lock, "after a release at {release:?}");
+        }
+    });
+}
+
+#[test]
+fn single_pauses_cost_no_place() {
+    on_fleet(Setup::of(3), |fleet| {
+        let view = fleet.judge.newest_view();
+        for _ in 0..4 {
+            fleet.freeze(2);
+            fleet.wait(millis(1800));
+            fleet.heal();
+            fleet.wait(secs(12));
+        }
+        assert_eq!(fleet.judge.newest_view(), view);
+    });
+}
+
+#[test]
+fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
+    let no_majority = [(Setup::of(3), &[1, 2][..]), (Setup::of(2), &[1][..])];
+    let cannot_observe = (Setup { has_key: false, ..Setup::of(4) }, &[2][..]);
+    let no_disks = (Setup { storage: Storage::Memory, ..Setup::of(4) }, &[2][..]);
+
+    for (setup, starved) in no_majority.into_iter().chain([cannot_observe, no_disks]) {
+        on_fleet(setup, |fleet| {
+            let view = fleet.judge.newest_view();
+            starved.iter().for_each(|at| fleet.starve(*at));
+
+            fleet.wait(REPLACEMENT);
+            assert_eq!(fleet.judge.newest_view(), view, "{setup:?}");
+            assert!(starved.iter().all(|at| !fleet.has_printed(*at, "observing")));
+        });
+    }
+}
+
+#[test]
+fn group_under_load_is_quick_beside_a_starved_member() {
+    under_load(Setup::of(3), Trial::starve_one);
+}
+
+#[test]
+fn equally_starved_members_keep_their_places() {
+    under_load(Setup::of(3), Trial::starve_all);
+}
+
+#[test]
+fn starved_witness_votes_when_a_member_fails() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+
+        fleet.kill(0);
+        fleet.lock(1, "afterwards");
+        assert!(fleet.has_member(2));
+
+        fleet.start(0);
+        fleet.wait(REPLACEMENT);
+        assert!(fleet.has_member(0) && !fleet.has_member(2));
+    });
+}
+
+#[test]
+fn unfit_observer_leaves_a_free_place_alone() {
+    for (impair, cause) in
+        [(Fleet::starve as fn(&mut Fleet, usize), "stalls"), (Fleet::fill_disk, "cannot_save")]
+    {
+        before_start(Setup::of(3), |fleet| {
+            let [.., observer] = fleet.with_successor();
+            impair(fleet, observer);
+            fleet.wait(secs(15));
+
+            fleet.kill(2);
+            fleet.wait(secs(20));
+            assert!(fleet.is_running(observer) && !fleet.has_member(observer));
+            assert_eq!(fleet.unfit(observer).unwrap().cause, cause);
+
+            fleet.heal();
+            fleet.wait(secs(20));
+            assert!(fleet.has_member(observer));
+        });
+    }
+}
