@@ -1,4 +1,4 @@
-//! Rounds in which machines are starved, and nothing else happens to the members.
+//! Rounds that starve machines, and cause no other fault on a member.
 
 use super::Trial;
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
 };
 use std::time::Duration;
 
-/// The number of calls from which the median is taken.
+/// Each median covers this many calls.
 const SAMPLES: usize = 5;
 /// A member prints this when it stops serving its clients.
 const OBSERVES: &str = "this agent is an observer";

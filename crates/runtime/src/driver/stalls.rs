@@ -1,4 +1,4 @@
-//! Measures the stalls of the process, by which the core judges it (V15).
+//! Measures the stalls of the process. The core judges the fitness of the node by them (V15).
 //!
 //! A stall shows only as a deadline that is noticed late. An idle driver has one deadline per heartbeat, which hides
 //! up to a heartbeat of each stall. So after the first stall, the driver wakes more often for a while.
