@@ -143,7 +143,8 @@ def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCapt
         wait_until(lambda: "waiting for the lock a" in caplog.text)
         yield {"lost": {"reason": "enough"}}
 
-    fake.methods["Status"] = lambda *call: fake.status(*call) | {"quorum": False}
+    stopped = {"quorum": False, "majority": {"needs": "web1 or web3"}}
+    fake.methods["Status"] = lambda *call: fake.status(*call) | stopped
     fake.methods["Send"] = lambda *_: wait_until(lambda: "the message is waiting" in caplog.text) or {}
     fake.methods["Lock"] = lock
 
@@ -151,3 +152,4 @@ def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCapt
     with pytest.raises(roundelay.Refused, match="enough"):
         call("lock")
     assert caplog.text.count("cannot reach a majority") == 2
+    assert caplog.text.count("a majority needs web1 or web3") == 2

@@ -3,6 +3,7 @@
 mod absences;
 pub(crate) mod examine;
 pub(crate) mod fitness;
+mod majority;
 pub(crate) mod order_wait;
 mod replacements;
 pub(crate) mod roster;
@@ -74,6 +75,7 @@ impl StatusSource {
     pub(crate) async fn known_here(&self) -> v1::StatusResponse {
         let node = &self.node;
         self.group.refresh().await;
+        let last = node.last_view().await;
         let status = node.brief_status().await;
 
         // Nothing may wait between this and the view. An observer that found its member meanwhile would report the
@@ -90,6 +92,7 @@ impl StatusSource {
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
         let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };
+        let order = status.order.as_ref().filter(|_| view > 0);
         let send_ids = node.view().is_some() && member_without_ids(node).is_none();
 
         let own = v1::StatusResponse {
@@ -106,10 +109,7 @@ impl StatusSource {
             through: String::new(),
             clock_ns: boot::nanos(boot::now()),
             missing,
-            order_wait: status
-                .order
-                .filter(|_| view > 0)
-                .and_then(|order| order_wait(node, &order)),
+            order_wait: order.and_then(|order| order_wait(node, order)),
             changing,
             draining: self.drain.status(),
             joins_other: self.group.stray.other_group(),
@@ -124,28 +124,14 @@ impl StatusSource {
             unanswered,
             readiness: Some(readiness),
             lease_ms: self.group.lease().as_millis() as u64,
+            majority: None,
         };
 
-        // An observer reports the state of the group as its member sees it.
-        let Some(member) = member else {
-            return own;
-        };
-        let member = member.status;
-        v1::StatusResponse {
-            holds: Some(holds_status(&member)),
-            through: member.node,
-            group: member.group,
-            origin: member.origin,
-            stable: member.stable,
-            missing: member.missing,
-            order_wait: member.order_wait,
-            changing: member.changing,
-            provisional: member.provisional,
-            features: Some(member.features.unwrap_or_default()),
-            joins_other: member.joins_other,
-            strays: if own.strays.is_empty() { member.strays } else { own.strays },
-            ..own
+        if let Some(member) = member {
+            return observed_through(member.status, own);
         }
+        let majority = last.and_then(|last| majority::describe(&own, &last, &status));
+        v1::StatusResponse { majority, ..own }
     }
 
     /// The view number, and whether there is a quorum. An observer reports those of its member.
@@ -246,6 +232,26 @@ impl StatusSource {
         let mut missing: Vec<v1::MissingMember> = missing.collect();
         missing.sort_by(|a, b| a.name.cmp(&b.name));
         missing
+    }
+}
+
+/// An observer reports the state of the group as its member sees it.
+fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::StatusResponse {
+    v1::StatusResponse {
+        holds: Some(holds_status(&member)),
+        through: member.node,
+        group: member.group,
+        origin: member.origin,
+        stable: member.stable,
+        missing: member.missing,
+        majority: member.majority,
+        order_wait: member.order_wait,
+        changing: member.changing,
+        provisional: member.provisional,
+        features: Some(member.features.unwrap_or_default()),
+        joins_other: member.joins_other,
+        strays: if own.strays.is_empty() { member.strays } else { own.strays },
+        ..own
     }
 }
 

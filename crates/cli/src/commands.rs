@@ -3,6 +3,7 @@
 mod admin;
 pub(crate) mod calls;
 pub(crate) mod doctor;
+mod force;
 mod forget;
 mod front;
 mod get;
@@ -52,7 +53,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         Client::Locks(args) => admin::locks(args).await,
         Client::Jobs(args) => jobs::run(args).await,
         Client::Leave(args) => admin::leave(args).await,
-        Client::Force(args) => admin::force(args).await,
+        Client::Force(args) => force::run(args).await,
         Client::Join(args) => admin::join(args).await,
         Client::Resize(args) => resize::run(args).await,
         Client::Forget(args) => forget::run(args).await,

@@ -5,6 +5,7 @@ pub mod cursor;
 mod errors;
 pub mod grace;
 pub mod jobs;
+pub mod majority;
 pub mod obstacle;
 pub mod readiness;
 mod topics;
@@ -13,6 +14,7 @@ pub mod versions;
 pub use errors::{
     Failure, OUTCOME, REFUSED, UNKNOWN, invalid, refused, unavailable, unknown, with_outcome,
 };
+pub use majority::spare_members;
 
 use prost::Message;
 use roundelay::{LockName, Topic};
@@ -84,11 +86,6 @@ pub fn user_name() -> String {
     };
     let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|variable| env::var(variable).ok());
     names.find(is_valid).unwrap_or_else(|| format!("user {}", getuid().as_raw()))
-}
-
-/// How many of the running members may still fail without stopping the group.
-pub fn spare_members(members: usize, running: usize) -> usize {
-    running.saturating_sub(members / 2 + 1)
 }
 
 /// Draws an id that no other request has.

@@ -4,7 +4,7 @@ import time
 
 from . import _api, _calls
 from ._io.steps import Steps
-from ._status import doubt_of
+from ._status import doubt_of, remedy_of
 from ._turns import Ticket
 
 #: The number of `STATE_LEFT`.
@@ -18,8 +18,9 @@ _answers: dict[tuple[str, str], tuple[float, _api.Proto]] = {}
 
 def on_group(address: str, subject: str) -> Steps[str | None]:
     """Returns a warning for a request that needs a majority."""
-    doubt = doubt_of((yield from _ask(address, "Status")))
-    return f"{subject}: the agent at {address} {doubt}" if doubt else None
+    status = yield from _ask(address, "Status")
+    doubt = doubt_of(status)
+    return f"{subject}: the agent at {address} {doubt}{remedy_of(status)}" if doubt else None
 
 
 def on_audience(address: str, needed: int) -> Steps[str | None]:

@@ -8,7 +8,10 @@ use crate::{
 };
 use futures_util::{StreamExt as _, stream};
 use roundelay::host::simulated::Limits;
-use roundelay_client::{Event, api::v1};
+use roundelay_client::{
+    Event,
+    api::{majority::needed, v1},
+};
 use std::num::NonZeroUsize;
 use tokio::{sync::oneshot, time::sleep};
 
@@ -346,6 +349,153 @@ fn repeated_line_of_an_open_pipe_waits_until_the_witness_has_it() {
     });
 }
 
+/// Lets `n0` fail while the former witness is still catching up, and starts `n1`, which is the new witness. Returns the
+/// position of a message that the former witness lacks.
+fn lose_first_during_a_change(fleet: &mut Fleet, fault: fn(&mut Fleet, usize)) -> u64 {
+    lose_witness(fleet, Fleet::cut_power);
+    fleet.call(0, async |client| client.send(vec![7; 500_000]).await.unwrap());
+    let position = fleet.send(0, "confirmed");
+    fleet.wait(secs(2));
+    fleet.cut_power(1);
+    admit_witness_slowly(fleet);
+
+    fleet.wait(secs(1));
+    fault(fleet, 0);
+    fleet.start(1);
+    fleet.wait(secs(20));
+    position
+}
+
+/// Checks that both running machines explain their wait for `n0`, and returns the advice of `asked`.
+fn explain_wait_for_first(fleet: &mut Fleet, asked: usize) -> String {
+    for at in [1, WITNESS] {
+        let finding = fleet.doctor(at).unwrap().remove(0);
+        assert!(finding.contains("n0 has failed during a change of the members"), "{finding}");
+        assert!(finding.contains("If this lasts, start n0. Only if"), "{finding}");
+    }
+    fleet.doctor(asked).unwrap().remove(0)
+}
+
+fn expect_confirmed(fleet: &mut Fleet, position: u64) {
+    let kept =
+        fleet.call(1, async move |client| client.deliveries().start(position).await?.next().await);
+    assert!(matches!(kept, Ok(Some(Event::Message(it))) if it.payload == "confirmed"));
+}
+
+#[test]
+fn two_continue_when_the_third_returns_after_a_failure_during_a_change() {
+    on_fleet(durable(), |fleet| {
+        let position = lose_first_during_a_change(fleet, Fleet::cut_power);
+        explain_wait_for_first(fleet, 1);
+
+        fleet.heal();
+        fleet.start_all(&[0, 1, WITNESS]);
+        expect_confirmed(fleet, position);
+    });
+}
+
+#[test]
+fn advice_works_at_once_if_the_third_is_lost_before_a_member_has_caught_up() {
+    for (setup, asked) in
+        [(durable(), 1), (durable(), WITNESS), (Setup::of(3), 1), (Setup::of(3), WITNESS)]
+    {
+        let is_durable = setup.is_durable();
+        on_fleet(setup, |fleet| {
+            let position = lose_first_during_a_change(fleet, Fleet::discard);
+            let advice = explain_wait_for_first(fleet, asked);
+            let (at, request) = fleet.advised_force(asked).unwrap();
+
+            assert_eq!(advice.contains("stop n2"), is_durable, "{advice}");
+            if is_durable {
+                fleet.stop(&[WITNESS]);
+            }
+            fleet.force(at, request).unwrap();
+
+            fleet.start_all(&[1, WITNESS]);
+            if is_durable {
+                expect_confirmed(fleet, position);
+            }
+        });
+    }
+}
+
+#[test]
+fn advice_works_at_once_if_the_third_is_lost_with_the_only_copy_of_a_message() {
+    for asked in [1, WITNESS] {
+        on_fleet(durable(), |fleet| {
+            lose_witness(fleet, Fleet::cut_power);
+            let position = fleet.send(0, "confirmed");
+            fleet.wait(secs(2));
+            fleet.cut_power(1);
+            let _sender = fleet.spawn(0, async { connect().await.send("only copy").await });
+            fleet.wait(secs(6));
+
+            // The witness accepts a view that ends with this message, and does not learn the result.
+            fleet.start(WITNESS);
+            await_members(fleet, &[0, WITNESS]);
+            fleet.cut_power(WITNESS);
+            fleet.discard(0);
+            (1..3).for_each(|at| fleet.start(at));
+            fleet.wait(secs(20));
+
+            explain_wait_for_first(fleet, asked);
+            let (at, request) = fleet.advised_force(asked).unwrap();
+            fleet.force(at, request).unwrap();
+            fleet.start_all(&[1, WITNESS]);
+            expect_confirmed(fleet, position);
+        });
+    }
+}
+
+#[test]
+fn every_force_line_names_the_silent_witness() {
+    on_fleet(durable(), |fleet| {
+        lose_witness(fleet, Fleet::cut_power);
+        assert!(fleet.has_printed(1, "stops it while its witness n2 is away"));
+        fleet.discard(0);
+        fleet.wait(secs(10));
+        assert!(fleet.has_printed(1, "Start n0 or n2, or check the network. Only if"));
+        assert!(fleet.has_printed(1, "`roundelay force --dead n0,n2`"));
+
+        // A restarted member has no view, and explains its wait in another way.
+        for restarts in [false, true] {
+            if restarts {
+                fleet.kill(1);
+                fleet.start(1);
+                fleet.wait(secs(10));
+            }
+            let advice = fleet.doctor(1).unwrap().remove(0);
+            assert!(advice.contains("Start n0 or n2. Only if"), "{advice}");
+            assert!(advice.ends_with("roundelay force --dead n0,n2"), "{advice}");
+
+            let status = fleet.run(1, async {
+                calls()
+                    .await?
+                    .status(v1::StatusRequest::default())
+                    .await
+                    .map_err(anyhow::Error::from)
+            });
+            assert_eq!(needed(status.unwrap().get_ref()), Some("n0 or n2"));
+        }
+
+        let (at, request) = fleet.advised_force(1).unwrap();
+        fleet.force(at, request).unwrap();
+        fleet.lock(1, "recovered");
+    });
+}
+
+#[test]
+fn no_force_is_advised_beside_a_witness_that_may_be_alive() {
+    on_fleet(Setup::of(3), |fleet| {
+        lose_witness(fleet, Fleet::freeze);
+        fleet.discard(0);
+        fleet.wait(secs(10));
+
+        let report = fleet.doctor(1).unwrap().concat();
+        assert!(report.contains("ports are open: n2.") && !report.contains("force"), "{report}");
+    });
+}
+
 #[test]
 fn force_keeps_the_messages_that_only_the_witness_has() {
     let request = |dead: &[&str]| {
@@ -354,17 +504,7 @@ fn force_keeps_the_messages_that_only_the_witness_has() {
     };
 
     on_fleet(durable(), |fleet| {
-        lose_witness(fleet, Fleet::cut_power);
-        fleet.call(0, async |client| client.send(vec![7; 500_000]).await.unwrap());
-        let position = fleet.send(0, "confirmed");
-        fleet.wait(secs(2));
-        fleet.cut_power(1);
-        admit_witness_slowly(fleet);
-
-        fleet.wait(secs(1));
-        fleet.discard(0);
-        fleet.start(1);
-        fleet.wait(secs(20));
+        let position = lose_first_during_a_change(fleet, Fleet::discard);
         for at in [1, WITNESS] {
             let refusal = fleet.force(at, request(&["n0"])).unwrap_err().to_string();
             assert!(
@@ -376,9 +516,7 @@ fn force_keeps_the_messages_that_only_the_witness_has() {
         fleet.stop(&[WITNESS]);
         fleet.force(1, request(&["n0", "n2"])).unwrap();
         fleet.start_all(&[WITNESS]);
-        let kept = fleet
-            .call(1, async move |client| client.deliveries().start(position).await?.next().await);
-        assert!(matches!(kept, Ok(Some(Event::Message(it))) if it.payload == "confirmed"));
+        expect_confirmed(fleet, position);
     });
 }
 

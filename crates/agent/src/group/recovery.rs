@@ -170,12 +170,17 @@ impl Inquiry {
         if self.best.stored == 0 { Err(NO_DATA.into()) } else { Ok(()) }
     }
 
-    /// Fails if the witness has durable messages that the last member was still fetching (W4).
-    async fn check_witness(&self, node: &Node) -> Result<(), String> {
+    /// Whether the witness has durable messages that the last member was still fetching (W4).
+    pub(crate) async fn is_witness_ahead(&self, node: &Node) -> bool {
         let Some(own) = self.best.durable_position.filter(|_| self.has_member()) else {
-            return Ok(());
+            return false;
         };
-        if self.position_of_witness(node).await.is_none_or(|other| other <= own) {
+        self.position_of_witness(node).await.is_some_and(|other| other > own)
+    }
+
+    /// Fails if a recovery would give up messages that only the witness has.
+    async fn check_witness(&self, node: &Node) -> Result<(), String> {
+        if !self.is_witness_ahead(node).await {
             return Ok(());
         }
 

@@ -141,6 +141,7 @@ fn situation(status: &StatusResponse) -> StatusResponse {
     StatusResponse {
         view: status.view,
         quorum: status.quorum,
+        majority: status.majority.clone(),
         changing: status.changing,
         waiting_for: status.waiting_for.clone(),
         joins_other: status.joins_other.clone(),

@@ -7,7 +7,10 @@ use super::{
 };
 use roundelay::core::view::EPOCH_VIEWS;
 use roundelay_client::{
-    api::v1::{self, member::State},
+    api::{
+        majority::{Standing, Voters, standing},
+        v1::{self, member::State},
+    },
     description::Description,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,11 +112,20 @@ impl Evidence<'_> {
         Some(self.examined.witness.as_str()).filter(|name| !name.is_empty())
     }
 
-    /// The member whose half of the view may continue, if the view can split in halves.
-    pub(super) fn tie_breaker(&self) -> Option<&str> {
-        let members = &self.examined.last_members;
-        let can_tie = members.len().is_multiple_of(2) && self.witness().is_none();
-        members.first().filter(|_| can_tie).map(String::as_str)
+    /// Returns the witness, if it is another machine and is in one of these states.
+    pub(super) fn witness_as(&self, fates: &[Fate]) -> Option<&str> {
+        self.witness().filter(|name| *name != self.status.node && fates.contains(&self.fate(name)))
+    }
+
+    /// Says how the majority stands without these machines.
+    pub(super) fn standing_without(&self, absent: &[&str], witness_fails: bool) -> Standing {
+        standing(&Voters {
+            members: self.members().collect(),
+            first: self.examined.last_members.first().map(String::as_str),
+            witness: self.witness(),
+            absent: absent.into(),
+            witness_fails,
+        })
     }
 
     /// Whether the group expects this node back, but does not know it to have failed.

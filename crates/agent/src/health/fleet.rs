@@ -3,7 +3,10 @@
 use super::finding::Check;
 use roundelay::core::roles::SIZE_DEFAULT;
 use roundelay_client::{
-    api::v1::{self, Finding, Promotion, Severity, member::State},
+    api::{
+        majority::spare_members,
+        v1::{self, Finding, Promotion, Severity, member::State},
+    },
     description::{Description, observed},
 };
 use roundelay_program::output::{counted, first_names};
@@ -107,7 +110,7 @@ fn zones(nodes: &[v1::Member]) -> Option<Finding> {
     let is_complete = members.clone().all(|it| it.state() == State::Up && !it.zone.is_empty());
     let members = members.count();
     let (zone, largest) = zones.iter().max_by_key(|(_, count)| **count)?;
-    if 2 * largest < members {
+    if *largest <= spare_members(members, members) {
         let text =
             format!("the members are in {} zones, and any one of them may fail", zones.len());
         return is_complete.then(|| note(Check::Zones, text));

@@ -7,7 +7,10 @@ use super::{
     summary::stray_problem,
 };
 use roundelay_client::{
-    api::{obstacle::unanswered, spare_members},
+    api::{
+        obstacle::unanswered,
+        v1::{Promotion, member::State},
+    },
     description::{Description, observed},
 };
 use roundelay_program::output::{DrainLine, first_names, shell_word};
@@ -27,6 +30,9 @@ impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
         let status = self.status;
         if let Some(problem) = stray_problem(status) {
+            return Err(problem);
+        }
+        if let Some(problem) = self.unfinished_change() {
             return Err(problem);
         }
         if status.view == 0 {
@@ -49,6 +55,66 @@ impl Evidence<'_> {
         let role = if self.is_observer() { "observing" } else { "in" };
         let place = observed(format!("{role} the group (view {}), with a majority", status.view));
         Ok(place.with_detail(&self.tolerance()))
+    }
+
+    /// Explains why one member and the witness wait for the other member, although they are a majority (W4, W5). Both
+    /// machines give the same answer, whatever their own state is.
+    fn unfinished_change(&self) -> Option<Description> {
+        let witness = self.witness()?;
+        let &[dead] = self.unheard_as(&[Fate::Gone]).as_slice() else { return None };
+        let member = self.members().find(|name| *name != dead)?;
+        if !self.are_majority(member, witness) {
+            return None;
+        }
+
+        // `force` refuses to give up the messages of the witness. It takes them only if no member is left.
+        let recovery = if self.examined.witness_is_ahead {
+            let command = force_command(&self.members().collect::<Vec<_>>().join(","));
+            format!(
+                "stop {member}, which lacks ordered messages that {witness} has, and then: {command} (run it on {witness})"
+            )
+        } else {
+            self.force(&[dead])?
+        };
+
+        let cause = format!(
+            "{member} and the witness {witness} are a majority, but {dead} has failed during a change of the members, and \
+             may have the only copy of some data"
+        );
+        let remedy =
+            format!("If this lasts, start {dead}. Only if it is switched off for good: {recovery}");
+        Some(
+            observed(format!("locks and messages wait for {dead}"))
+                .quoting(&cause)
+                .with_remedy(remedy),
+        )
+    }
+
+    /// Whether a member and the witness run with their data and reach each other, as far as this agent can tell.
+    fn are_majority(&self, member: &str, witness: &str) -> bool {
+        let status = self.status;
+        let probe = |name: &str| self.probes.get(name)?.as_ref().ok();
+        if self.fate(member) != Fate::Running
+            || self.witness_as(&[Fate::Gone, Fate::Unidentified, Fate::Blank]).is_some()
+        {
+            return false;
+        }
+
+        // A member counts the witness only while that answers as one. A restarted member does not report its count.
+        let may_vote = !self.never_votes(witness);
+        if member != status.node {
+            probe(member).is_some_and(|it| {
+                if it.in_group { it.has_quorum } else { may_vote && it.reaches(witness) }
+            })
+        } else if status.view > 0 {
+            status.quorum && status.changing
+        } else {
+            may_vote && probe(witness).is_some_and(|it| it.reaches(member))
+        }
+    }
+
+    fn never_votes(&self, name: &str) -> bool {
+        self.nodes.iter().any(|node| node.name == name && node.promotion() == Promotion::Never)
     }
 
     /// Explains why a majority waits, if it misses members (V5).
@@ -146,7 +212,8 @@ impl Evidence<'_> {
                 "Some members run, but are cut off; check the network between them".into(),
             );
         }
-        let unidentified = self.unheard_as(&[Fate::Unidentified]);
+        let mut unidentified = self.unheard_as(&[Fate::Unidentified]);
+        unidentified.extend(self.witness_as(&[Fate::Unidentified]));
         let is_unresolved =
             |name: &&&str| matches!(self.probes.get(**name), Some(Err(Failure::Unresolved(_))));
         if let Some(name) = unidentified.iter().find(is_unresolved) {
@@ -156,7 +223,7 @@ impl Evidence<'_> {
         }
         if !unidentified.is_empty() {
             return Some(format!(
-                "These members may be alive, because their ports are open: {}. Run `roundelay doctor` there. Resume \
+                "These machines may be alive, because their ports are open: {}. Run `roundelay doctor` there. Resume \
                  or restart an agent that hangs; otherwise check the network and its MTU",
                 unidentified.join(", ")
             ));
@@ -175,7 +242,8 @@ impl Evidence<'_> {
         let names = dead.join(", ");
 
         // One member and the witness are a majority, so something else keeps them apart.
-        if let Some(witness) = self.witness().filter(|it| self.may_vote(it))
+        if let Some(witness) = self.witness()
+            && self.witness_as(&[Fate::Gone, Fate::Blank]).is_none()
             && dead.len() == 1
             && !self.status.quorum
         {
@@ -185,42 +253,16 @@ impl Evidence<'_> {
                  directory, and cannot vote with --observer. Only if it cannot vote, and {names} is switched off for good: {force}"
             );
         }
-        format!("Start {}. {}", self.to_start(dead), self.recovery(dead))
+
+        // A majority that waits needs all of them (V5).
+        let witness_fails = self.witness_as(&[Fate::Blank]).is_some();
+        let needs = self.standing_without(&self.with_silent_witness(dead), witness_fails).needs;
+        format!("Start {}. {}", needs.unwrap_or(names), self.recovery(dead))
     }
 
-    /// Names the machines that would bring a majority back.
-    fn to_start(&self, dead: &[&str]) -> String {
-        let members = self.members().count();
-        let mut running = members.saturating_sub(dead.len());
-        let mut choices = dead.to_vec();
-
-        match self.witness() {
-            Some(witness) if self.may_vote(witness) => running += 1,
-            Some(witness) if self.fate(witness) == Fate::Gone => choices.push(witness),
-            _ => {}
-        }
-        choices.sort_unstable();
-
-        // The member that decides a tie counts twice.
-        let tie_breaker = self.tie_breaker();
-        running += usize::from(tie_breaker.is_some_and(|name| !dead.contains(&name)));
-        let needed = (members / 2 + 1).saturating_sub(running);
-
-        match (needed, tie_breaker.filter(|name| dead.contains(name))) {
-            // A majority that waits needs all of them (V5).
-            (0, _) => dead.join(", "),
-            (_, Some(name)) if needed == 2 || choices.len() == 1 => {
-                format!("{name}, which decides a tie")
-            }
-            (1, _) => choices.join(" or "),
-            _ if needed < choices.len() => format!("{needed} of {}", choices.join(", ")),
-            _ => choices.join(", "),
-        }
-    }
-
-    /// Whether the witness may be running with its data.
-    fn may_vote(&self, witness: &str) -> bool {
-        !matches!(self.fate(witness), Fate::Gone | Fate::Blank)
+    /// Adds the witness to these members, if it shows no sign of life.
+    fn with_silent_witness<'a>(&'a self, members: &[&'a str]) -> Vec<&'a str> {
+        [members, self.witness_as(&[Fate::Gone]).as_slice()].concat()
     }
 
     /// Says how the group can continue if the `blank` members have returned without their data.
@@ -228,9 +270,7 @@ impl Evidence<'_> {
         let gone = [blank, dead].concat();
         let remedy = self.force(&gone).unwrap_or_else(|| NEW_GROUP.into());
 
-        // The witness can stand in for one member.
-        let witness = self.witness().filter(|it| blank.len() == 1 && self.fate(it) == Fate::Gone);
-        let names = [dead, witness.as_slice()].concat().join(", ");
+        let names = self.with_silent_witness(dead).join(", ");
         let (start, off) = if names.is_empty() {
             (String::new(), String::new())
         } else {
@@ -273,13 +313,15 @@ impl Evidence<'_> {
             && self.force(gone).is_some()
     }
 
-    /// The command that recovers the group without these members, if any data is left.
+    /// The command that recovers the group without these members, if any data is left. It also names a silent witness,
+    /// which may have gone on with one of them, so that its disk has newer data.
     fn force(&self, gone: &[&str]) -> Option<String> {
         if let Some(name) = self.better_informed {
             return Some(format!("run `roundelay doctor` on {name} for the command"));
         }
 
-        let command = force_command(&gone.join(","));
+        let absent = self.standing_without(&self.with_silent_witness(gone), false).absent;
+        let command = force_command(&absent.join(","));
         match self.members().find(|name| !gone.contains(name)) {
             Some(_) if self.examined.recovers => Some(command),
             // An agent without a key, or of an earlier version, cannot pass the command on.
@@ -293,25 +335,12 @@ impl Evidence<'_> {
 
     /// Says how many members may fail at once.
     fn tolerance(&self) -> String {
-        let members = self.members().count();
-        let running = members.saturating_sub(self.unheard().count());
-
-        let spare = match spare_members(members, running) {
-            0 => "the loss of one member can stop it".into(),
-            spare => format!("{spare} of its {members} members may still fail"),
-        };
-
-        match (self.witness(), self.tie_breaker()) {
-            _ if members == 1 => "the loss of its only member stops it".into(),
-            (Some(witness), _) => {
-                format!("the loss of either member stops it while its witness {witness} is away")
-            }
-            (None, Some(first)) if members == 2 => {
-                format!("{first} decides a tie, so it survives only the loss of the other member")
-            }
-            (None, Some(first)) => format!("{spare}, and {first} decides a tie"),
-            (None, None) => spare,
-        }
+        // A working group does not probe a witness that has stopped.
+        let is_up =
+            |name: &&str| self.nodes.iter().any(|it| it.name == *name && it.state() == State::Up);
+        let absent: Vec<&str> =
+            self.unheard().chain(self.witness().filter(|it| !is_up(it))).collect();
+        self.standing_without(&absent, false).tolerance
     }
 }
 

@@ -19,7 +19,8 @@ const OUTSIDERS_MAX: usize = 64;
 
 pub(super) async fn probe_all(facts: &Facts) -> Probes {
     let Facts { status, list, examined, sample, inspector, .. } = facts;
-    let last_voters = if status.quorum { Vec::new() } else { last_voters(examined) };
+    let works = status.quorum && !status.changing;
+    let last_voters = if works { Vec::new() } else { last_voters(examined) };
 
     let mut chosen = choose(&list.members, &status.node, &last_voters);
     chosen.extend(sample);

@@ -3,6 +3,7 @@
 use super::finding::{Check, is_problem};
 use roundelay_client::{
     api::{
+        majority::needed,
         obstacle::{missing, obstacle},
         readiness::Subject,
         v1::{Finding, Member, Reason, Severity, StatusResponse},
@@ -132,9 +133,11 @@ fn outage(status: &StatusResponse) -> Option<String> {
     } else if status.view == 0 && status.waiting_for.is_empty() {
         "Not in a group at the moment".into()
     } else if status.view == 0 {
-        format!("Waiting for {}", first_names(&status.waiting_for))
+        let all = || first_names(&status.waiting_for);
+        format!("Waiting for {}", needed(status).map_or_else(all, String::from))
     } else if !status.quorum {
-        "No majority: locks and messages are waiting".into()
+        let machines = needed(status).map(|machines| format!(" for {machines}"));
+        format!("No majority: locks and messages are waiting{}", machines.unwrap_or_default())
     } else if !unheard.is_empty() {
         format!("Not responding: {}", first_names(&unheard))
     } else if status.draining.is_some() {
@@ -158,7 +161,7 @@ pub(super) fn is_observer(status: &StatusResponse) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::api::v1::MissingMember;
+    use roundelay_client::api::v1::{Majority, MissingMember};
 
     fn working() -> StatusResponse {
         StatusResponse { view: 1, quorum: true, ..<_>::default() }
@@ -186,6 +189,19 @@ mod tests {
         let paused = [Check::Job.finds("backup", Severity::Warning, <_>::default())];
         let (_, text) = summarize(&working(), 3, Some(&paused));
         assert_eq!(text, "1 warning: job backup; 3 members are online");
+    }
+
+    #[test]
+    fn lost_majority_names_the_machines_that_restore_it() {
+        let majority = Some(Majority { needs: "web1 or web3".into(), ..<_>::default() });
+        let stopped = StatusResponse { quorum: false, majority, ..working() };
+        let restarted =
+            StatusResponse { view: 0, waiting_for: vec!["web1".into()], ..stopped.clone() };
+
+        for status in [stopped, restarted] {
+            assert!(summarize(&status, 2, None).1.ends_with("aiting for web1 or web3"));
+            assert!(obstacle(&status).unwrap().contains("needs web1 or web3"));
+        }
     }
 
     #[test]

@@ -80,6 +80,7 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
     };
     let remark = match node.promotion() {
         _ if node.witness => "keeps its vote as the witness",
+        _ if node.decides_tie => "decides a tie",
         _ if node.absent => "the group expects it back",
         _ if node.dispensable => "the group does not need it",
         Promotion::Never => "never votes",

@@ -47,7 +47,8 @@ pub(crate) struct Examiner {
 impl Examiner {
     /// Checks the disk, the certificate and the links, and reports what the agent remembers of its group.
     pub(crate) async fn examine(&self) -> v1::ExamineResponse {
-        self.add_group(self.examine_machine().await).await.0
+        let is_changing = self.node.brief_status().await.change.is_some_and(|it| it.wedged);
+        self.add_group(self.examine_machine().await, is_changing).await.0
     }
 
     /// Runs the checks that ask no other agent.
@@ -74,14 +75,18 @@ impl Examiner {
         }
     }
 
-    /// Adds the last members. Without a majority, it asks the other agents for them and for their data. Also returns
-    /// an agent that knows more, and cannot be asked.
+    /// Adds the last members. If the group may need a recovery, it asks the other agents for them and for their data.
+    /// Also returns an agent that knows more, and cannot be asked.
     pub(crate) async fn add_group(
         &self,
         machine: v1::ExamineResponse,
+        is_changing: bool,
     ) -> (v1::ExamineResponse, Option<String>) {
         let own = last_view(&self.node).await;
-        if self.group.has(Need::Majority) {
+
+        // One member and the witness are a majority, but may be unable to finish a change.
+        let may_be_stuck = is_changing && !own.witness.is_empty();
+        if self.group.has(Need::Majority) && !may_be_stuck {
             let is_member = self.node.view().is_some();
             let examined = v1::ExamineResponse {
                 last_members: own.members,
@@ -100,6 +105,7 @@ impl Examiner {
             recovers: inquiry.has_member(),
             has_former_data: inquiry.has_only_former_data(),
             needs_anyway: inquiry.needs_choice(),
+            witness_is_ahead: inquiry.is_witness_ahead(&self.node).await,
             blank_members: inquiry.blank_members(),
             last_members: inquiry.last.members,
             witness: inquiry.last.witness,

@@ -11,6 +11,7 @@ use roundelay::{
     roles::{Plan, SIZE_MIN, Storage, storage_of},
 };
 use roundelay_client::api::cursor::instance_bytes;
+use roundelay_client::api::majority::{self, standing};
 use roundelay_client::api::v1::{self, Promotion, member::State};
 use roundelay_program::files::Peer;
 use std::{
@@ -165,6 +166,7 @@ impl Roster {
         let states = self.states(&census, &status);
         let line = |(id, state)| (id, census.line(id, state, missing.contains(&id), self));
         let mut lines: Vec<(NodeId, v1::Member)> = states.into_iter().map(line).collect();
+        mark_tie_breaker(&mut lines, voters.as_ref());
 
         let size = census.plan.map(|plan| group_size(plan, &lines));
         let members = voters.as_ref().map_or(0, |voters| voters.ids.len());
@@ -348,8 +350,23 @@ impl<'a> Census<'a> {
             instance: announced.map(|record| instance_bytes(record.life)).unwrap_or_default(),
             absent: is_awaited && is_away(state),
             witness: is_awaited && witness.is_some_and(|it| it.name.id() == id),
+            decides_tie: false,
         }
     }
+}
+
+fn mark_tie_breaker(lines: &mut [(NodeId, v1::Member)], voters: Option<&Voters>) {
+    let first = voters.and_then(|voters| voters.ids.first());
+    let Some(first) = lines.iter().position(|(id, _)| Some(id) == first) else { return };
+
+    let nodes = || lines.iter().map(|(_, node)| node);
+    let voters = majority::Voters {
+        members: nodes().filter(|node| node.member).map(|node| node.name.as_str()).collect(),
+        first: Some(&lines[first].1.name),
+        witness: nodes().find(|node| node.witness).map(|node| node.name.as_str()),
+        ..<_>::default()
+    };
+    lines[first].1.decides_tie = standing(&voters).tie_breaker.is_some();
 }
 
 /// Returns the size of the group, and the number of members that it should have with the running observers.

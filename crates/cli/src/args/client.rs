@@ -419,7 +419,10 @@ be two groups, and both grant the same locks.
 
 Start all other machines, and run it on any of them; `roundelay doctor` prints the command. They continue as a new \
 group with the newest data that one of them has, in which recent changes may be missing. If no member is left, that \
-is the data of a former member. A witness need not be named.
+is the data of a former member.
+
+If a witness does not answer, start it: its disk may have newer data. Name it only if it is off for good, too. Without \
+that name the command warns. At a terminal, it then waits for 30 s, so that you can interrupt it.
 
 Move the data directory of a lost machine away before it starts again, or the work of the new group can be lost.
 
@@ -427,7 +430,7 @@ Examples:
   roundelay force --dead web3,web4,web5
       only if they are off for good, or two groups will grant the same locks")]
 pub(crate) struct Force {
-    /// Members that are switched off for good, separated by commas
+    /// Members and a witness that are switched off for good, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true, value_parser = item)]
     pub(crate) dead: Vec<String>,
 

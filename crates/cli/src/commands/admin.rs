@@ -5,10 +5,10 @@ use super::{
     show::{Scope, show},
 };
 use crate::{
-    args::client::{Call, Force, Leave, Locks, Members, WatchArgs},
+    args::client::{Call, Leave, Locks, Members, WatchArgs},
     exit::{self, catch},
     failure::TimedOut,
-    report::{Answer, Detail, LockLine, MemberList, RECOVERED},
+    report::{Answer, Detail, LockLine, MemberList},
 };
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
@@ -107,54 +107,6 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
         Ok(())
     })
     .await
-}
-
-pub(super) async fn force(
-    Force { dead, anyway, fence_above, call }: Force,
-) -> anyhow::Result<ExitCode> {
-    with_agent(&call, Awaited::Change, async |agent, output| {
-        if fence_above.is_some() {
-            // An agent of an earlier version would ignore the flag. It lacks this call, too.
-            let reply = agent.calls.clone().last_view(v1::LastViewRequest {}).await;
-            response(agent, reply).context("cannot use --fence-above")?;
-        }
-
-        let lost = dead.join(", ");
-        let request = v1::ForceRequest {
-            dead,
-            anyway,
-            fence_above: fence_above.unwrap_or(0),
-            relayed: false,
-        };
-        let reply = agent.calls.clone().force(request).await;
-        let v1::ForceResponse { view, former_member } = response(agent, reply)?;
-
-        output.note(format!("{RECOVERED}. The new group starts with view {view}")).await;
-        for warning in warnings(&former_member, fence_above.is_some(), &lost) {
-            output.stderr_line(format!("warning: {warning}")).await;
-        }
-        Ok(())
-    })
-    .await
-}
-
-/// Says what a recovered group may lack, and what to do about the lost machines.
-fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
-    let mut warnings = vec![if former_member.is_empty() {
-        "the last ordered messages may be missing, and anything that the lost members did after they were cut off".into()
-    } else {
-        format!(
-            "the group has the data of {former_member}, a former member. Later ordered messages, values, locks and runs of jobs \
-             are missing, so a job may run again"
-        )
-    }];
-
-    if !former_member.is_empty() && !has_fence {
-        warnings.push("the last fencing token is unknown; if a resource rejects the new ones, reset its largest token".into());
-    }
-    warnings.push(format!("stop any commands that still run on {lost}, and any holders that `roundelay locks` does not list"));
-    warnings.push("never start a lost machine with its old data directory, because its group could replace this one".into());
-    warnings
 }
 
 pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {

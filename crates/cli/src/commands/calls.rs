@@ -28,9 +28,8 @@ pub(crate) async fn with_agent<T: Termination>(
     awaited: Awaited,
     work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
-    with_link(call, awaited, Patience::within(call.timeout), async |link, output| {
-        link.confirm();
-        limited_call(&link.agent, Box::pin(work(&link.agent, output))).await?
+    with_output(call, Patience::within(call.timeout), async |output| {
+        use_agent(call, awaited, output, async |agent| work(agent, output).await).await
     })
     .await
 }
@@ -42,20 +41,54 @@ pub(super) async fn with_link<T: Termination>(
     patience: Patience,
     work: impl AsyncFnOnce(&mut Link, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
-    let Call { client, timeout: limit } = call;
-    let wait = Wait::new(client.target.to_target(), awaited);
-    let output = Output::start(client.output.format, None, Shutdown::new());
-    let work = Box::pin(async {
-        let mut link = open_link(&client.target, patience, &output).await?;
-        work(&mut link, &output).await
-    });
+    with_output(call, patience, async |output| {
+        use_link(call, awaited, patience, output, async |link| work(link, output).await).await
+    })
+    .await
+}
+
+/// Runs `work` until the output stops it, and then waits until the output is written.
+pub(super) async fn with_output<T: Termination>(
+    call: &Call,
+    patience: Patience,
+    work: impl AsyncFnOnce(&Output) -> anyhow::Result<T>,
+) -> anyhow::Result<ExitCode> {
+    let output = Output::start(call.client.output.format, None, Shutdown::new());
 
     let ended = tokio::select! {
         biased;
-        ended = wait.within(*limit, work) => ended.map(T::report),
+        ended = Box::pin(work(&output)) => ended.map(T::report),
         () = output.stop().requested() => Ok(ExitCode::SUCCESS),
     };
     crate::exit::finish(ended, &output, patience.deadline()).await
+}
+
+/// Connects to the agent and runs `work` once, until the time limit expires.
+pub(super) async fn use_agent<T>(
+    call: &Call,
+    awaited: Awaited,
+    output: &Output,
+    work: impl AsyncFnOnce(&Agent) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    use_link(call, awaited, Patience::within(call.timeout), output, async |link| {
+        link.confirm();
+        limited_call(&link.agent, Box::pin(work(&link.agent))).await?
+    })
+    .await
+}
+
+async fn use_link<T>(
+    Call { client, timeout: limit }: &Call,
+    awaited: Awaited,
+    patience: Patience,
+    output: &Output,
+    work: impl AsyncFnOnce(&mut Link) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let work = Box::pin(async {
+        let mut link = open_link(&client.target, patience, output).await?;
+        work(&mut link).await
+    });
+    Wait::new(client.target.to_target(), awaited).within(*limit, work).await
 }
 
 /// Ends work that has no end of its own, such as a screen, at the time limit.

@@ -1,6 +1,6 @@
 //! `roundelay forget`: removes dead agents from the member list.
 
-use super::calls::{response, with_agent};
+use super::calls::{self, response, with_agent};
 use crate::args::client::Forget;
 use roundelay_client::{
     api::{Failure, v1},
@@ -22,9 +22,9 @@ pub(super) async fn run(Forget { names, dead, call }: Forget) -> anyhow::Result<
 /// Forgets these agents. If one is refused, the others are still forgotten.
 async fn forget(names: Vec<String>, agent: &Agent, output: &Output) -> anyhow::Result<()> {
     let mut refusals = Vec::new();
-    for name in names {
+    for name in &names {
         let request = v1::ForgetRequest { member: name.clone() };
-        let name = escape(&name);
+        let name = escape(name);
 
         match agent.calls.clone().forget(request).await {
             Ok(_) => output.note(format!("{name} is removed from the member list")).await,
@@ -35,8 +35,20 @@ async fn forget(names: Vec<String>, agent: &Agent, output: &Output) -> anyhow::R
         }
     }
 
+    if refusals.len() < names.len() {
+        show_majority(agent, output).await;
+    }
     anyhow::ensure!(refusals.is_empty(), "{}", refusals.join("; "));
     Ok(())
+}
+
+/// Says what the group survives now, because a forgotten witness has lost its vote.
+async fn show_majority(agent: &Agent, output: &Output) {
+    // The change has succeeded, whether or not the agent answers again.
+    let majority = calls::status(agent).await.ok().and_then(|status| status.majority);
+    if let Some(sentence) = majority.and_then(|majority| majority.sentence()) {
+        output.note(escape(&sentence)).await;
+    }
 }
 
 fn concerns_one_name(error: &Status) -> bool {
@@ -53,6 +65,7 @@ async fn forget_dead(agent: &Agent, output: &Output) -> anyhow::Result<()> {
     if !forgotten.is_empty() {
         let names = escape(&first_names(&forgotten));
         output.note(format!("removed from the member list: {names}")).await;
+        show_majority(agent, output).await;
     } else if needed.is_empty() {
         output.note("no agent is dead").await;
     }

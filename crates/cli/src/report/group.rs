@@ -24,6 +24,9 @@ pub(crate) struct AgentStatus {
     pub(crate) view: Option<u64>,
     /// Whether a majority is reachable.
     pub(crate) quorum: bool,
+    /// Which further failures the group survives, or which machines would restore its majority.
+    #[serde(skip)]
+    pub(crate) standing: Option<String>,
     /// Whether locks and messages wait for a change of the members.
     pub(crate) changing: bool,
     /// Members that must start before the group can begin.
@@ -115,6 +118,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             version: status.version,
             view: Some(status.view).filter(|view| *view > 0),
             quorum: status.quorum,
+            standing: status.majority.and_then(|majority| majority.sentence()),
             changing: status.changing,
             waiting_for: status.waiting_for,
             missing: status.missing.into_iter().map(MissingLine::from).collect(),
@@ -178,12 +182,14 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     if !gone.is_empty() {
         lines.push(format!("down: {}; the group continues without them", describe_missing(&gone)));
     }
+    lines.extend(status.standing.as_deref().map(escape));
 
     if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
-    if !waiting_for.is_empty() {
+    // A majority may not need all of them.
+    if !waiting_for.is_empty() && status.standing.is_none() {
         lines.push(format!(
             "the group starts once these have joined: {}",
             escape(&first_names(waiting_for))

@@ -2,7 +2,10 @@
 
 use super::{counted, first_names};
 use bytes::Bytes;
-use roundelay_client::api::v1;
+use roundelay_client::api::{
+    majority::{Voters, standing},
+    v1,
+};
 use roundelay_program::output::{PeerState, escape};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -20,6 +23,9 @@ pub(crate) struct MemberList {
     #[serde(skip_serializing_if = "Option::is_none")]
     size: Option<u32>,
     pub(crate) members: Vec<MemberLine>,
+    /// Names the absent voters, if the others are no majority.
+    #[serde(skip)]
+    lost_majority: Option<String>,
     #[serde(skip)]
     detail: Detail,
 }
@@ -50,6 +56,9 @@ pub(crate) struct MemberLine {
     /// Whether it is a former member that keeps its vote in a view of two.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) witness: bool,
+    /// Whether its half continues if the members split in halves.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) decides_tie: bool,
     /// Identifies the run of the node. Empty if the agent does not say.
     #[serde(skip)]
     pub(crate) instance: Bytes,
@@ -80,8 +89,9 @@ pub(crate) enum Promotion {
 impl MemberList {
     pub(crate) fn new(list: v1::MembersResponse, detail: Detail) -> Self {
         let size = list.size.map(|size| size.size).filter(|size| *size > 0);
+        let lost_majority = lost_majority(&list.members);
         let members = list.members.into_iter().map(MemberLine::from).collect();
-        Self { view: list.view, size, members, detail }
+        Self { view: list.view, size, members, lost_majority, detail }
     }
 
     pub(super) fn describe(&self) -> String {
@@ -93,7 +103,7 @@ impl MemberList {
             lines.extend(self.members.iter().map(MemberLine::describe));
         }
 
-        lines.extend(self.lost_majority());
+        lines.extend(self.lost_majority.clone());
         lines.join("\n")
     }
 
@@ -154,16 +164,6 @@ impl MemberList {
         }
         lines
     }
-
-    /// Names the missing voters, if they are more than half.
-    fn lost_majority(&self) -> Option<String> {
-        let voters = self.members.iter().filter(|node| node.votes());
-        let missing = voters.clone().filter(|node| node.state != PeerState::Up);
-        let missing: Vec<&str> = missing.map(|node| node.name.as_str()).collect();
-
-        let is_lost = 2 * missing.len() > voters.count();
-        is_lost.then(|| format!("no majority without {}", escape(&first_names(&missing))))
-    }
 }
 
 impl MemberLine {
@@ -179,6 +179,7 @@ impl MemberLine {
             zone: None,
             promotion: None,
             witness: false,
+            decides_tie: false,
             instance: Bytes::new(),
         }
     }
@@ -199,8 +200,9 @@ impl MemberLine {
         let zone = self.zone.as_ref().map(|zone| format!(", in zone {}", escape(zone)));
         let promotion = self.promotion.filter(|_| self.state == PeerState::Up);
         let promotion = promotion.map(|it| format!("; {}", it.describe()));
+        let tie = self.decides_tie.then(|| "; decides a tie".into());
 
-        let details: String = [address, zone, promotion].into_iter().flatten().collect();
+        let details: String = [address, zone, promotion, tie].into_iter().flatten().collect();
         format!("{} {}, {role}{details}", escape(&self.name), self.state.describe())
     }
 }
@@ -252,9 +254,19 @@ impl From<v1::Member> for MemberLine {
             zone,
             promotion,
             witness: line.witness,
+            decides_tie: line.decides_tie,
             instance: line.instance,
         }
     }
+}
+
+fn lost_majority(nodes: &[v1::Member]) -> Option<String> {
+    let standing = standing(&Voters::listed(nodes));
+    let needs = standing.needs?;
+    Some(escape(&format!(
+        "no majority without {}; it needs {needs}",
+        first_names(&standing.absent)
+    )))
 }
 
 #[cfg(test)]
@@ -272,7 +284,8 @@ mod tests {
                 _ => MemberLine { state: PeerState::Down, ..observer },
             }
         };
-        MemberList { view: 9, size: Some(7), members: (0..500).map(node).collect(), detail }
+        let members = (0..500).map(node).collect();
+        MemberList { view: 9, size: Some(7), members, lost_majority: None, detail }
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
 
     let is_old = page.error.is_some() || snapshot.at.elapsed() > AGE_MAX;
     let mut rows = vec![line::title(&title(page), width)];
-    rows.extend(if is_old { silence(page, width) } else { vec![summary(page, width)] });
+    rows.extend(if is_old { silence(page, width) } else { summary(page, width) });
 
     let room = height.saturating_sub(rows.len() + 1);
     let mut body = page.findings.draw(width, room);
@@ -76,9 +76,18 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     frame.render_widget(Paragraph::new(rows), frame.area());
 }
 
-fn summary(Page { snapshot, labels, .. }: &Page, width: usize) -> Line<'static> {
-    let text = line::fit(&sanitize(&labels.in_text(&snapshot.diagnosis.summary)), width);
-    colored(text, snapshot.diagnosis.severity()).bold().into()
+fn summary(Page { snapshot, labels, .. }: &Page, width: usize) -> Vec<Line<'static>> {
+    let shown = |text: &str| sanitize(&labels.in_text(text));
+    let Snapshot { diagnosis, status, .. } = snapshot;
+    let summary = line::fit(&shown(&diagnosis.summary), width);
+    let mut rows = vec![colored(summary, diagnosis.severity()).bold().into()];
+
+    // Without a majority, the summary names the machines that would restore it.
+    if let Some(standing) = status.standing.as_deref().filter(|_| status.quorum).map(shown) {
+        let wrapped = textwrap::wrap(&standing, width.max(1));
+        rows.extend(wrapped.into_iter().map(|row| Line::from(row.into_owned()).dim()));
+    }
+    rows
 }
 
 /// Says how old the screen is, and why.
@@ -275,6 +284,15 @@ mod tests {
         for (width, height) in [(0, 0), (80, 0), (0, 24), (1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), usize::from(height));
         }
+    }
+
+    #[test]
+    fn further_failures_follow_the_summary() {
+        let mut snapshot = snapshot(Instant::now() + Duration::from_hours(1), 0, 5);
+        snapshot.status.standing = Some("1 of its 3 members may still fail".into());
+
+        let rows = drawn(&Page::new(snapshot), 80, 24);
+        assert_eq!(rows[1..3], ["Not responding: web2", "1 of its 3 members may still fail"]);
     }
 
     #[test]

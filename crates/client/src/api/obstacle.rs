@@ -1,6 +1,6 @@
 //! Reads from the status of an agent whom it waits for.
 
-use super::v1::StatusResponse;
+use super::{majority::needed, v1::StatusResponse};
 use crate::{
     description::{Description, observed},
     text::first_names,
@@ -8,28 +8,28 @@ use crate::{
 
 /// Says why the agent can neither grant locks nor order messages, and what to do next.
 pub fn obstacle(status: &StatusResponse) -> Option<String> {
-    let unheard = missing(status, true);
-
     if status.view == 0 {
-        Some(format!("the agent is not in a group yet; {}", way_in(status)))
-    } else if status.quorum {
-        None
-    } else if unheard.is_empty() {
-        Some(
-            "the agent cannot reach a majority of the group; `roundelay doctor` says what to do"
-                .into(),
-        )
-    } else {
-        let names = first_names(&unheard);
-        Some(format!(
-            "the agent cannot reach a majority of the group (no answer from {names}); `roundelay doctor` says what to do"
-        ))
+        return Some(format!("the agent is not in a group yet; {}", way_in(status)));
     }
+    if status.quorum {
+        return None;
+    }
+
+    let unheard = missing(status, true);
+    let names =
+        (!unheard.is_empty()).then(|| format!(" (no answer from {})", first_names(&unheard)));
+    let needs = needed(status).map(|machines| format!("; it needs {machines}"));
+    let details: String = [names, needs].into_iter().flatten().collect();
+    Some(format!(
+        "the agent cannot reach a majority of the group{details}; `roundelay doctor` says what to do"
+    ))
 }
 
 /// Says what an agent without a view waits for.
 pub fn way_in(status: &StatusResponse) -> String {
-    if status.waiting_for.is_empty() {
+    if let Some(machines) = needed(status) {
+        format!("a majority needs {machines}")
+    } else if status.waiting_for.is_empty() {
         unanswered(status).map_or("`roundelay doctor` says what to do".into(), |it| it.text)
     } else {
         format!("it waits for {}, which must be running", first_names(&status.waiting_for))

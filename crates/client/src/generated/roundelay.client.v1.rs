@@ -792,6 +792,9 @@ pub struct Member {
     /// Whether it is the witness of a view of two: a former member that keeps its vote, so that any two of the three continue.
     #[prost(bool, tag = "12")]
     pub witness: bool,
+    /// Whether it decides a tie: if the members split in halves, its half continues. Not set by version 0.1.5 and earlier.
+    #[prost(bool, tag = "13")]
+    pub decides_tie: bool,
 }
 /// Nested message and enum types in `Member`.
 pub mod member {
@@ -938,9 +941,22 @@ pub struct StatusResponse {
     /// Not set by version 0.1.2 and earlier, nor by an agent that waits for its list of machines.
     #[prost(message, optional, tag = "37")]
     pub readiness: ::core::option::Option<Readiness>,
+    /// Not set by version 0.1.5 and earlier, nor by an agent that does not know the current members.
+    #[prost(message, optional, tag = "38")]
+    pub majority: ::core::option::Option<Majority>,
     /// Set while the machine of the agent is unfit to vote.
-    #[prost(message, optional, tag = "50")]
+    #[prost(message, optional, tag = "39")]
     pub unfit: ::core::option::Option<Unfitness>,
+}
+/// How the majority stands, in words for people. The words may change in any release.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Majority {
+    /// Which further failures the group survives, such as "1 of its 3 members may still fail". Empty without a majority.
+    #[prost(string, tag = "1")]
+    pub tolerance: ::prost::alloc::string::String,
+    /// The machines that would restore a majority, such as "web2 or web3". Empty if enough of them are running.
+    #[prost(string, tag = "2")]
+    pub needs: ::prost::alloc::string::String,
 }
 /// Why a machine is unfit to vote. It then observes, unless the group needs it as a member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1108,9 +1124,6 @@ pub struct ExamineResponse {
     /// Not set without a data directory.
     #[prost(message, optional, tag = "1")]
     pub disk: ::core::option::Option<Disk>,
-    /// As in StatusResponse.
-    #[prost(message, optional, tag = "50")]
-    pub unfit: ::core::option::Option<Unfitness>,
     /// Not set if the agent has neither a group key nor a certificate.
     #[prost(message, optional, tag = "2")]
     pub certificate: ::core::option::Option<Certificate>,
@@ -1144,6 +1157,13 @@ pub struct ExamineResponse {
     /// The witness of the view of "last_members", if it has one. Otherwise the first of those decides a tie.
     #[prost(string, tag = "12")]
     pub witness: ::prost::alloc::string::String,
+    /// Whether that witness has durable messages that the only running member lacks. Force then needs `anyway`, unless
+    /// that member is stopped and named, too.
+    #[prost(bool, tag = "13")]
+    pub witness_is_ahead: bool,
+    /// As in StatusResponse.
+    #[prost(message, optional, tag = "14")]
+    pub unfit: ::core::option::Option<Unfitness>,
 }
 /// A link that the agent needs and cannot establish.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

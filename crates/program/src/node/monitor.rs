@@ -17,6 +17,10 @@ use roundelay::{
         view::MEMBERS_MAX,
     },
 };
+use roundelay_client::api::{
+    majority::{Standing, Voters, standing},
+    v1,
+};
 use std::{future::pending, time::Duration};
 
 /// How long peers may be absent before they are reported.
@@ -209,6 +213,9 @@ impl Monitor {
         let number = view.number;
         let members = member_names(view);
         self.output.report(Report::View { number, members, shown }).await;
+        if let Some(sentence) = self.new_tolerance(view) {
+            self.output.note(sentence).await;
+        }
 
         self.is_outside = false;
         self.advice_timer.stop();
@@ -217,6 +224,20 @@ impl Monitor {
 
         self.book.release(&self.output).await;
         self.view.replace(view.clone())
+    }
+
+    /// Says which failures the group of an agent survives, if it has shrunk, or if its witness may have changed.
+    fn new_tolerance(&self, view: &View) -> Option<String> {
+        let before = self.view.as_ref().filter(|_| self.audience == Audience::Agent)?;
+        let plan = self.node.plan().filter(|plan| plan.view == view.number)?;
+        if view.len() >= before.len() && (before.len(), view.len()) != (2, 2) {
+            return None;
+        }
+
+        let members = view.members.iter().map(|member| &member.name);
+        let witness = plan.absent.witness().map(|voter| &voter.name);
+        let Standing { tolerance, .. } = standing_without(&[], members, witness);
+        v1::Majority { tolerance, ..<_>::default() }.sentence()
     }
 
     /// Shows that the node waits for these peers. The classic programs have a line of their own for people.
@@ -262,7 +283,20 @@ impl Monitor {
     /// Shows whether a majority is reachable, and which members are not.
     async fn show_quorum(&self, regained: bool, unreachable: &[NodeId]) {
         let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
-        let unheard: Vec<String> = unreachable.iter().map(|id| self.name(*id)).collect();
+        let mut unheard: Vec<String> = unreachable.iter().map(|id| self.name(*id)).collect();
+
+        let mut needs = None;
+        if !regained
+            && !unheard.is_empty()
+            && let Some(last) = self.node.last_view().await
+        {
+            let members = last.members.iter().map(|(name, _)| name);
+            let standing = standing_without(&unheard, members, last.witness.as_ref());
+            if standing.needs.is_some() {
+                (unheard, needs) = (standing.absent, standing.needs);
+            }
+        }
+
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
 
         let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
@@ -271,7 +305,7 @@ impl Monitor {
             return self.output.note(lost_peers_text(&unheard, force)).await;
         }
 
-        self.output.report(Report::Quorum { state, unheard, force }).await;
+        self.output.report(Report::Quorum { state, unheard, needs, force }).await;
     }
 
     /// Looks at an event before the program handles it.
@@ -348,6 +382,26 @@ pub fn refusing_link(node: &Node, dead: &[Name]) -> Option<FailedLink> {
     let is_dead = |peer: &str| dead.iter().any(|name| name.as_str() == peer);
     let links = node.failed_links().into_iter();
     links.filter(|link| link.is_refused).find(|link| link.peer.as_deref().is_some_and(is_dead))
+}
+
+/// Says how the majority stands without the `unheard` members. The witness counts as absent: it has just left the view,
+/// or its vote would have prevented the loss of the majority.
+fn standing_without<'a>(
+    unheard: &'a [String],
+    members: impl Iterator<Item = &'a Name>,
+    witness: Option<&'a Name>,
+) -> Standing {
+    let members: Vec<&str> = members.map(Name::as_str).collect();
+    let witness = witness.map(Name::as_str);
+    let absent = unheard.iter().map(String::as_str).chain(witness).collect();
+
+    standing(&Voters {
+        first: members.first().copied(),
+        members,
+        witness,
+        absent,
+        witness_fails: false,
+    })
 }
 
 /// Why the group refuses this node, and what to do.

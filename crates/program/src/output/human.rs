@@ -17,7 +17,9 @@ impl Printable for Report {
         match self {
             Self::Ready { node, listen } => format!("{} listens on {listen}", escape(node)),
             Self::View { shown, .. } => escape(shown),
-            Self::Quorum { state, unheard, force } => quorum(*state, unheard, force),
+            Self::Quorum { state, unheard, needs, force } => {
+                quorum(*state, unheard, needs.as_deref(), force)
+            }
             Self::Loss { after } => {
                 format!(
                     "messages after position {after} may be lost: too few members still have them"
@@ -112,7 +114,7 @@ impl Message {
     }
 }
 
-fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
+fn quorum(state: QuorumState, unheard: &[String], needs: Option<&str>, force: &str) -> String {
     let missing = escape(&unheard.join(", "));
     let what = match (state, unheard) {
         (QuorumState::Regained, []) => return "a majority is reachable again".into(),
@@ -136,9 +138,10 @@ fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
         );
     }
 
+    let start = needs.map_or(missing, escape);
     let condition = "Only if they are switched off for good, or ran without --data-dir";
     format!(
-        "{what}. Start them if they are not running. {condition}: `{force} {}`",
+        "{what}. Start {start}, or check the network. {condition}: `{force} {}`",
         escape(&unheard.join(","))
     )
 }
@@ -162,8 +165,10 @@ mod tests {
         assert_eq!(waiting.describe(), "waiting for p3 (127.0.0.1:7003)…");
 
         let unheard = vec!["p2".into(), "p3".into()];
-        let quorum = Report::Quorum { state: QuorumState::Lost, unheard, force: "/force" };
+        let needs = Some("p2 or p3".into());
+        let quorum = Report::Quorum { state: QuorumState::Lost, unheard, needs, force: "/force" };
         assert!(quorum.describe().starts_with("no majority without p2, p3, so "));
+        assert!(quorum.describe().contains("Start p2 or p3, or check the network. Only if"));
         assert!(quorum.describe().ends_with(
             "Only if they are switched off for good, or ran without --data-dir: `/force p2,p3`"
         ));
@@ -189,7 +194,7 @@ mod tests {
 
     #[test]
     fn regained_quorum_names_missing_members() {
-        let regained = |unheard: &[String]| quorum(QuorumState::Regained, unheard, "force");
+        let regained = |unheard: &[String]| quorum(QuorumState::Regained, unheard, None, "force");
         assert_eq!(regained(&[]), "a majority is reachable again");
         assert!(regained(&["p3".into()]).ends_with("keep waiting, start p3"));
     }

@@ -21,8 +21,12 @@ pub enum Report {
     /// This node lost or regained its connections to a quorum of its view.
     Quorum {
         state: QuorumState,
+        /// The voters that do not answer.
         #[serde(skip)]
         unheard: Vec<String>,
+        /// Those that would restore a majority, as words.
+        #[serde(skip)]
+        needs: Option<String>,
         /// The recovery command to recommend; empty if an unreachable member still answers.
         #[serde(skip)]
         force: &'static str,
@@ -213,7 +217,8 @@ mod tests {
         check(ready, r#"{"event":"ready","node":"p1","listen":"127.0.0.1:7001"}"#);
         let view = Report::View { number: 1, members: vec![p1()], shown: "…".into() };
         check(view, r#"{"event":"view","number":1,"members":["p1"]}"#);
-        let quorum = |state| Report::Quorum { state, unheard: vec![p1()], force: "force" };
+        let quorum =
+            |state| Report::Quorum { state, unheard: vec![p1()], needs: None, force: "force" };
         check(quorum(QuorumState::Lost), r#"{"event":"quorum","state":"lost"}"#);
         check(quorum(QuorumState::Regained), r#"{"event":"quorum","state":"regained"}"#);
         let peer = Report::Peer { name: p1(), state: PeerState::Suspect };

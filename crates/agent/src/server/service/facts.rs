@@ -25,7 +25,7 @@ impl Service {
             if lacks_member { self.listed_without_member().await } else { self.listed().await };
         facts.machines = facts.list.members.len();
         (facts.examined, facts.better_informed) =
-            self.calls.examiner.add_group(facts.examined).await;
+            self.calls.examiner.add_group(facts.examined, status.changing).await;
         facts.last_view = self.calls.node.last_view().await.map_or(0, |last| last.number);
 
         if status.quorum {

@@ -1,7 +1,10 @@
 //! Any two of three machines continue, and `doctor` says which ones to start.
 
 use crate::{
-    harness::{Group, PROGRAM, assert_contains},
+    harness::{
+        Group, PROGRAM, assert_contains, retry,
+        terminal::{Terminal, has_terminal},
+    },
     released::{programs_with_witnesses, programs_without_witnesses},
 };
 
@@ -22,12 +25,15 @@ fn either_member_may_fail_during_a_reboot() {
         let mut group = pair_with_witness();
         let tolerance = "the loss of either member stops it while its witness web3 is away";
         assert_contains(&group.wait_ok(survivor, "doctor"), tolerance);
+        group.wait_output(survivor, "status", tolerance);
+        assert!(!group.ok(survivor, "members").contains("decides a tie"));
         assert_eq!(group.json(survivor, "members")["members"][2]["witness"], true);
 
         group.kill(&[failed]);
         let name = Group::name(failed);
         group.wait_output(survivor, "doctor", &format!("Start {name} or web3. Only if"));
         group.run(survivor, "members").prints(0, &format!("no majority without {name}, web3"));
+        group.run(survivor, "status").prints(0, &format!("a majority needs {name} or web3"));
 
         group.start_listed(2, FLAGS);
         group.wait_ok(survivor, "lock nightly -- true");
@@ -37,25 +43,61 @@ fn either_member_may_fail_during_a_reboot() {
 }
 
 #[test]
-fn force_accepts_the_witness_but_does_not_need_it() {
+fn force_warns_of_a_silent_witness_unless_it_is_named() {
     for dead in ["web1", "web1,web3"] {
         let mut group = pair_with_witness();
         group.kill(&[0]);
         group[1].find_quorum("lost");
 
-        group.wait_ok(1, &format!("force --dead {dead}"));
+        let force = format!("force --dead {dead}");
+        let ended =
+            retry("the recovery", || Some(group.run(1, &force)).filter(|it| it.code == Some(0)));
+        assert_eq!(ended.stderr.contains("the witness web3 does not answer"), dead == "web1");
         group.ok(1, "lock nightly -- true");
         group.wait_output(1, "doctor", "the loss of its only member stops it");
     }
 }
 
 #[test]
+fn force_at_a_terminal_can_be_interrupted_after_its_warning() {
+    if !has_terminal() {
+        return;
+    }
+    let mut group = pair_with_witness();
+    group.kill(&[0]);
+    group[1].find_quorum("lost");
+
+    // The environment of the tests may ignore Ctrl-C, which children inherit.
+    let force = format!("force --dead web1 --agent {}", group.address(1));
+    let mut terminal =
+        Terminal::spawn(&group.dir, &format!("exec env --default-signal=INT {PROGRAM} {force}"));
+    terminal.answer("continuing in 30 s", "\u{3}");
+    assert_contains(&terminal.finish(130), "the witness web3 does not answer");
+    assert_eq!(group.json(1, "status")["quorum"], false);
+}
+
+#[test]
+fn forget_says_what_the_group_survives_without_its_witness() {
+    let group = pair_with_witness();
+    group.run(1, "forget web3").prints(0, "web1 decides a tie, so it survives only the loss of");
+}
+
+#[test]
 fn doctor_names_the_member_that_decides_a_tie() {
     let mut group = Group::joined(2, "");
     group.wait_output(1, "doctor", "web1 decides a tie, so it survives only the loss of the other");
+    let marked = format!("web1 is up, member, at {}; decides a tie\n", group.address(0));
+    assert_contains(&group.ok(1, "members"), &marked);
+    let list = group.json(1, "members");
+    assert!(
+        list["members"][0]["decides_tie"] == true && list["members"][1]["decides_tie"].is_null()
+    );
 
     group.kill(&[0]);
     group.wait_output(1, "doctor", "Start web1, which decides a tie. Only if");
+    group
+        .run(1, "members")
+        .prints(0, "no majority without web1; it needs web1, which decides a tie");
 }
 
 /// The release reads a record of this version, and the witness votes for a member of that release.
