@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from . import commands, corosync, nats, peers, readers, workloads
+from . import commands, corosync, nats, peers, readers, starved, workloads
 from .servers import Consul, Etcd, FastEtcd, FastRoundelay, Roundelay, Service
 from .trial import Figures, Trial
 
@@ -129,6 +129,20 @@ COMPARISON = {
         FastRoundelay,
         {"etcd": FastEtcd},
         "With `--lease 1s` for Roundelay. etcd has `--ttl 1`, and an election timeout of 0.5 s.",
+    ),
+    "starved": Benchmark(
+        starved.roundelay,
+        [
+            Row("job_starved", "a job beside a starved member", "ms"),
+            Row("job", "a job while all are healthy", "ms"),
+            Row("send_starved", "`send` beside a starved member", "ms"),
+            Row("send", "`send` while all are healthy", "ms"),
+        ],
+        {"etcd": starved.etcd},
+        rounds=3,
+        limit=180,
+        difference="One server has run for 0.2 s in every 2 s, for 30 s. Roundelay has an observer to spare. "
+        "etcd has a starved follower, and takes a lock or writes a value.",
     ),
     "send": _pipe(
         "`send`",

@@ -85,6 +85,9 @@ class Process:
     def freeze(self) -> None:
         self._signal(signal.SIGSTOP)
 
+    def resume(self) -> None:
+        self._signal(signal.SIGCONT)
+
     def kill(self) -> None:
         """Ends the program and its children, without waiting for them."""
         self._signal(signal.SIGKILL)

@@ -8,12 +8,13 @@ import subprocess
 import sys
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
-from bench import catalog, commands, plot, rounds, table
+from bench import catalog, commands, plot, rounds, starved, table
 from bench.results import Results
 from bench.servers import Roundelay
 from bench.trial import Draw, Failure, Figures, Server, Setup, Trial, installed
@@ -44,6 +45,7 @@ TOOLS = {
 PEERS = {
     "failover": ["etcd"],
     "servers": ["etcd", "Consul"],
+    "starved": ["etcd"],
     "send": ["JetStream"],
     "send-durable": ["JetStream"],
     "publish": ["NATS"],
@@ -150,6 +152,27 @@ def test_lock_that_excludes_nobody_gets_no_failover_time(monkeypatch: pytest.Mon
 def wait_for_last_output(trial: Trial) -> None:
     last = trial._processes[-1]
     last.wait_until(last.output)
+
+
+def test_server_is_starved_only_for_the_second_figure(monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_stopped() -> bool:
+        return "(stopped)" in Path(f"/proc/{server.pid}/status").read_text()
+
+    def await_cycle(seconds: float) -> None:
+        pauses.append(seconds)
+        server.wait_until(is_stopped)
+        server.wait_until(lambda: not is_stopped())
+        server.wait_until(is_stopped)
+
+    with Trial(replace(SETUP, scale=0.05), DRAW) as trial:
+        server = trial.start("sleep", 600)
+        pauses: list[float] = []
+        monkeypatch.setattr(trial, "pause", await_cycle)
+        monkeypatch.setattr(starved, "command_ms", lambda *_, count: sum(pauses))
+        monkeypatch.setattr(starved, "STOPPED", 1)
+
+        assert starved.measure(trial, server, {"job": ["true"]}) == {"job": 0, "job_starved": 30}
+        assert not is_stopped()
 
 
 def test_frozen_child_in_another_process_group_ends_with_the_trial() -> None:
