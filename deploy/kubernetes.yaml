@@ -1,5 +1,6 @@
 # A group of three agents. For any other number, change "replicas" and --expect before the first start. Later, only
-# scale the set: the group keeps up to seven members, and further agents observe. Create the key first:
+# scale the set: the group keeps up to seven members, and further agents observe. If you scale below three, also run
+# `roundelay forget POD` for each pod that is gone, because the group still counts on its vote. Create the key first:
 #   roundelay key generate && kubectl create secret generic roundelay --from-file=group.key
 #   kubectl apply -f kubernetes.yaml
 # Containers in the same pod reach the agent at 127.0.0.1:7464, so add your application's containers here.
@@ -35,7 +36,7 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7464"
     spec:
-      # The time of --drain, and 130 s for a refused `leave` and the stop. Other containers get SIGTERM while the agent drains: one
+      # The time of --drain, and 130 s for the stop. Other containers get SIGTERM while the agent drains: one
       # that runs commands under a lock has to wait for them, too.
       terminationGracePeriodSeconds: 3730
       # With the securityContext of the container, this satisfies the "restricted" Pod Security Standard.
@@ -71,10 +72,11 @@ spec:
             - --data-dir=/var/lib/roundelay/data
           ports:
             - {name: agent, containerPort: 7464}
-          # No agent returns to a pod that is being deleted, so the agent waits for all of its commands.
+          # The commands end with their pod, so the agent waits for all of them. The next pod gets its volume, so the agent
+          # keeps its vote: any two of three pods can then continue.
           lifecycle:
             preStop:
-              exec: {command: [/usr/bin/roundelay, leave, --drain=1h]}
+              exec: {command: [/usr/bin/roundelay, leave, --drain=1h, --keep-vote]}
           readinessProbe:
             httpGet: {path: /readyz, port: agent}
             periodSeconds: 2

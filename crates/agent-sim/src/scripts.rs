@@ -13,6 +13,7 @@ mod locks;
 mod messages;
 mod observers;
 mod partitions;
+mod pods;
 mod power;
 mod promptness;
 mod redundancy;

@@ -97,6 +97,28 @@ impl Fleet {
         program
     }
 
+    /// Starts `roundelay leave --drain LIMIT --keep-vote`.
+    pub(crate) fn drain_and_stop(
+        &mut self,
+        at: usize,
+        limit: Duration,
+    ) -> Program<anyhow::Result<()>> {
+        self.note(at, "leave --keep-vote");
+        self.ask(at, Request::Stop);
+
+        let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64, keeps_vote: true };
+        self.spawn(at, async move {
+            let mut changes = calls().await?.drain(request).await?.into_inner();
+            while changes.message().await?.is_some() {}
+            Ok(())
+        })
+    }
+
+    pub(crate) fn resize(&mut self, at: usize, size: u32) {
+        let request = v1::ResizeRequest { size };
+        self.run(at, async move { calls().await.unwrap().resize(request).await.unwrap() });
+    }
+
     /// Runs `roundelay forget` on a machine.
     pub(crate) fn forget_member(&mut self, at: usize, dead: usize) -> anyhow::Result<()> {
         self.note(dead, "forget");

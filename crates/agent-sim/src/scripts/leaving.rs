@@ -11,7 +11,7 @@ use roundelay_client::api::v1;
 /// Starts `roundelay leave --drain 1h` on the first machine.
 fn drain(fleet: &mut Fleet) -> Program<anyhow::Result<()>> {
     let program = fleet.spawn(0, async {
-        let request = v1::DrainRequest { limit_ms: 3_600_000 };
+        let request = v1::DrainRequest { limit_ms: 3_600_000, keeps_vote: false };
         let mut changes = calls().await?.drain(request).await?.into_inner();
         while changes.message().await?.is_some() {}
         Ok(())

@@ -38,6 +38,8 @@ const CANNOT_STAY: &str = "this agent cannot leave for good; it still stops, bec
                            data directory, and start it again";
 const ONLY_STOPPED: &str = "the agent has stopped for another reason, such as a signal, before it could leave for good, and \
                             its commands may still run; repeat the command when the agent runs again";
+const RETIRED: &str =
+    "another `roundelay leave` has made the agent leave for good, so it has not kept its vote";
 
 /// Whether the agent drains, and whether its exit stops its commands.
 pub(crate) struct Drain {
@@ -69,7 +71,9 @@ struct Plan {
 pub(crate) enum Purpose {
     /// After SIGTERM, the agent waits only for the locks that are not holds.
     Restart,
-    /// The agent waits for all commands.
+    /// The agent waits for all commands, and then stops as after SIGTERM.
+    Stop,
+    /// The agent waits for all commands, and then leaves for good.
     Leave,
 }
 
@@ -121,11 +125,13 @@ impl Drain {
         self.ending.borrow().clone()
     }
 
-    /// Fails unless the agent that has stopped has left for good, and has handed over all its data.
-    pub(crate) fn result(&self) -> Result<(), Status> {
+    /// Fails unless the agent has stopped in the requested way, and has handed over all its data.
+    pub(crate) fn result(&self, purpose: Purpose) -> Result<(), Status> {
         let mut problems = self.losses.borrow().clone();
-        if self.leave_limit().is_none() {
-            problems.push(ONLY_STOPPED.into());
+        match (purpose == Purpose::Leave, self.leave_limit()) {
+            (true, None) => problems.push(ONLY_STOPPED.into()),
+            (false, Some(_)) => problems.push(RETIRED.into()),
+            _ => {}
         }
 
         match problems.join("; ") {
@@ -177,16 +183,19 @@ impl Drain {
     /// The locks that the agent waits for, or None if it does not drain.
     pub(crate) fn status(&self) -> Option<v1::Draining> {
         let Plan { purpose, deadline } = (*self.plan.borrow())?;
-        let left = deadline.saturating_duration_since(Instant::now());
+        let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis() as u64;
 
-        let names = self.grants.names(purpose == Purpose::Restart);
+        // When the time is over, the list names the commands that the agent stops.
+        let spares_holds =
+            purpose == Purpose::Restart || (purpose == Purpose::Stop && left_ms == 0);
+        let names = self.grants.names(spares_holds);
         let mut names: BTreeSet<_> = names.iter().map(ToString::to_string).collect();
-        if purpose == Purpose::Leave {
+        if !spares_holds {
             names.extend(self.holds.orphaned_locks());
         }
 
         let locks = names.into_iter().take(NAMES_MAX).collect();
-        Some(v1::Draining { locks, left_ms: left.as_millis() as u64 })
+        Some(v1::Draining { locks, left_ms })
     }
 
     /// Yields the status when the held locks or the deadline change, and when the deadline passes. Ends when the agent
@@ -260,7 +269,7 @@ impl Drain {
                 () = sleep_until(deadline) => {}
             }
 
-            if purpose == Purpose::Restart {
+            if purpose != Purpose::Leave {
                 return self.shutdown.request();
             }
             let left = tokio::select! {

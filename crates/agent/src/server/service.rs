@@ -436,13 +436,16 @@ impl v1::agent_server::Agent for Service {
 
     async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
         let Calls { drain, left, .. } = &*self.calls;
-        drain.start(Purpose::Leave, Duration::from_millis(request.get_ref().limit_ms));
+        let v1::DrainRequest { limit_ms, keeps_vote } = request.into_inner();
+        let purpose = if keeps_vote { Purpose::Stop } else { Purpose::Leave };
+        drain.start(purpose, Duration::from_millis(limit_ms));
 
         let changes = left.end_stream(Arc::clone(drain).changes().map(Ok));
         let calls = Arc::clone(&self.calls);
         let failure = stream::once(async move {
             let Calls { drain, left, .. } = &*calls;
-            let failure = if left.is_requested() { drain.result().err() } else { drain.ending() };
+            let failure =
+                if left.is_requested() { drain.result(purpose).err() } else { drain.ending() };
             stream::iter(failure.map(Err))
         });
         Ok(Response::new(changes.chain(failure.flatten()).boxed()))
@@ -620,7 +623,7 @@ impl v1::agent_server::Agent for Service {
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {
         self.calls.drain.leave().await?;
         self.calls.left.requested().await;
-        self.calls.drain.result()?;
+        self.calls.drain.result(Purpose::Leave)?;
         Ok(Response::new(v1::LeaveResponse { unsupervised: self.calls.sessions.unsupervised() }))
     }
 }

@@ -1,9 +1,11 @@
 //! The commands that talk to an agent.
 
 mod jobs;
+mod leave;
 mod locks;
 
 pub(crate) use jobs::Jobs;
+pub(crate) use leave::Leave;
 pub(crate) use locks::{Holds, Lock, Switch, Unlock};
 
 use super::receive::{Handle, Receive};
@@ -21,7 +23,7 @@ use roundelay_client::{
     connection::Agent,
     link::{Patience, Target},
 };
-use roundelay_program::args::{Keys, OutputArgs, check_path, duration, item, number, time, whole};
+use roundelay_program::args::{Keys, OutputArgs, check_path, duration, item, number, whole};
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -125,31 +127,6 @@ pub(crate) enum Client {
     Forget(Forget),
     /// Make the local agent leave its group and exit
     Leave(Leave),
-}
-
-#[derive(Args)]
-#[command(after_help = "\
-Examples:
-  roundelay leave               stop the commands that hold locks here
-  roundelay leave --drain 6h    wait for them instead
-  roundelay leave --cancel      end the drain, and stay
-
-The group continues without the agent. To rejoin, start the agent again. For a restart or an upgrade, send the agent \
-SIGTERM instead: that spares the commands, which go on if the agent is back within a few seconds.
-
-An agent that drains grants no new locks, and leaves when its last command has ended. It goes on \
-draining if you interrupt this command. Call it again to change the time limit.")]
-pub(crate) struct Leave {
-    /// Wait up to this time for the commands that hold locks through the agent, then stop them
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub(crate) drain: Option<Duration>,
-
-    /// End a drain, so that the agent stays and grants locks again
-    #[arg(long, conflicts_with = "drain")]
-    pub(crate) cancel: bool,
-
-    #[command(flatten)]
-    pub(crate) call: Call,
 }
 
 /// The agent to use, and the output format.

@@ -14,19 +14,21 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use roundelay::LockName;
 use roundelay_client::{
-    api::{Failure, v1},
+    api::{Failure, v1, versions},
     connection::Agent,
     holds::require_holds,
     link::{Patience, RESTART_MAX},
     waits::Awaited,
 };
-use roundelay_program::output::{Output, Report};
+use roundelay_program::{
+    Usage,
+    output::{Output, Report},
+};
 use rustix::process::Signal;
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal as _},
     process::ExitCode,
-    time::Duration,
 };
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
@@ -81,7 +83,9 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
     .await
 }
 
-pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Result<ExitCode> {
+pub(super) async fn leave(
+    Leave { drain, keep_vote, cancel, call }: Leave,
+) -> anyhow::Result<ExitCode> {
     // An agent that starts later is not the one that should leave.
     with_link(&call, Awaited::Change, Patience::Brief, async |link, output| {
         let agent = &link.agent;
@@ -94,8 +98,13 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
             return Ok(());
         }
 
+        if keep_vote {
+            require_kept_vote(&calls::status(agent).await?)?;
+        }
+
         if let Some(limit) = drain {
-            long_call(agent, follow_drain(agent, limit, output)).await??;
+            let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64, keeps_vote: keep_vote };
+            long_call(agent, follow_drain(agent, request, output)).await??;
         } else {
             let left = response(agent, long_call(agent, calls.leave(v1::LeaveRequest {})).await?)?;
             for lock in left.unsupervised {
@@ -103,7 +112,9 @@ pub(super) async fn leave(Leave { drain, cancel, call }: Leave) -> anyhow::Resul
                 output.stderr_line(text).await;
             }
         }
-        output.note("the agent has left its group and exited").await;
+
+        let ending = if keep_vote { "has exited, and its group expects it back" } else { "has left its group and exited" };
+        output.note(format!("the agent {ending}")).await;
         Ok(())
     })
     .await
@@ -140,15 +151,30 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
     .await
 }
 
+/// Fails if an agent would ignore `--keep-vote`, and leave for good.
+fn require_kept_vote(status: &v1::StatusResponse) -> Result<(), Usage> {
+    if !versions::lacks_kept_vote(status) {
+        return Ok(());
+    }
+
+    let node = &status.node;
+    Err(Usage(format!(
+        "{node} runs a version that does not know --keep-vote, so it keeps running; stop it with SIGTERM, which keeps its vote"
+    )))
+}
+
 /// Makes the agent drain, and prints its progress until it has left.
-async fn follow_drain(agent: &Agent, limit: Duration, output: &Output) -> anyhow::Result<()> {
+async fn follow_drain(
+    agent: &Agent,
+    request: v1::DrainRequest,
+    output: &Output,
+) -> anyhow::Result<()> {
     let explain = |status: Status| {
         if Failure::of(&status) == Failure::Refused(Code::Aborted) {
             return anyhow::anyhow!("the drain was cancelled, so the agent stays in its group");
         }
         agent.explain(&status)
     };
-    let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64 };
     let mut changes = agent.calls.clone().drain(request).await.map_err(explain)?.into_inner();
 
     let mut interrupts = catch(&[Signal::INT])?;

@@ -38,6 +38,11 @@ pub fn limits_cancellations(agent: &v1::StatusResponse) -> bool {
     ["0.1.0", "0.1.1", "0.1.2", "0.1.3"].contains(&agent.version.as_str())
 }
 
+/// Whether an agent would ignore `keeps_vote`, and leave for good.
+pub fn lacks_kept_vote(agent: &v1::StatusResponse) -> bool {
+    ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5"].contains(&agent.version.as_str())
+}
+
 /// Whether an agent would ignore all fields about holds.
 pub fn lacks_holds(agent: &v1::StatusResponse) -> bool {
     agent.holds.is_none()

@@ -1820,6 +1820,9 @@ pub struct DrainRequest {
     /// After this time, in milliseconds, the agent stops the remaining commands. It replaces an earlier limit.
     #[prost(uint64, tag = "1")]
     pub limit_ms: u64,
+    /// After the drain, the agent stops as after SIGTERM, so the group expects it back. Agents up to 0.1.5 ignore this, and leave.
+    #[prost(bool, tag = "2")]
+    pub keeps_vote: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelDrainRequest {}

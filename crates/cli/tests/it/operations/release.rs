@@ -167,6 +167,18 @@ fn share_gossip(released: &str) {
 }
 
 #[test]
+fn agent_that_cannot_keep_its_vote_is_not_retired() {
+    for released in programs() {
+        let mut group = Group { program: released.into(), ..Group::new(1) };
+        group.join(0, "--data-dir $NAME");
+
+        group.program = PROGRAM.into();
+        group.run(0, "leave --drain 1h --keep-vote").reports(2, "stop it with SIGTERM");
+        group.ok(0, "lock a -- true");
+    }
+}
+
+#[test]
 fn rolling_upgrade_and_downgrade() {
     for released in programs() {
         upgrade_and_downgrade(released);
