@@ -87,9 +87,12 @@ groups:
           description: "`roundelay doctor` on that machine shows the cause and the remedy."
       # Many agents report the same problem of their group, so one alert stands for all. The specific rules fire sooner.
       - alert: RoundelayProblem
+        # A drain can take hours. It is one finding of `group` on that agent, and one of `member` on the others.
         expr: >-
           count by (check)
-          (roundelay_findings{severity="problem", check!~"disk|lock|network|subscriber|values"} > 0)
+          (roundelay_findings{severity="problem", check!~"disk|lock|network|subscriber|values"} > 0
+          unless (roundelay_findings{check="group"} and on (instance) roundelay_draining + roundelay_quorum == 2)
+          unless roundelay_findings{check="member"} <= scalar(sum(roundelay_draining unless roundelay_observer == 1)))
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -105,16 +108,20 @@ groups:
             They are in different groups, or some of them cannot reach the others. If this Prometheus monitors several
             groups, aggregate the expression by a label that identifies the group.
       - alert: RoundelayLocksWait
-        # Callers of a job wait for its whole run. Version 0.1.1 does not count them.
+        # Callers of a job wait for its whole run, and a standby for as long as the leader runs. Version 0.1.1 counts
+        # neither, and versions up to 0.1.5 count no standbys.
         expr: >-
-          roundelay_lock_waiters > (roundelay_job_waiters or 0 * roundelay_lock_waiters)
+          roundelay_lock_waiters
+          > (roundelay_job_waiters or 0 * roundelay_lock_waiters) + (roundelay_lock_standbys or 0 * roundelay_lock_waiters)
           and increase(roundelay_lock_wait_seconds_count[1h]) == 0
           and increase(roundelay_lock_hold_seconds_count[1h]) == 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: A command on {{ $labels.instance }} has waited for a lock for more than an hour
-          description: "`roundelay locks` shows the lock and its holder."
+          description: >-
+            The lock is detached, has no running holder, or several commands of one machine wait for it. `roundelay locks`
+            shows the lock and its holder.
       - alert: RoundelayOrderStands
         expr: roundelay_order_queue_messages > 0 and changes(roundelay_order_position[5m]) == 0
         for: 5m

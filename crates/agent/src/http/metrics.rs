@@ -71,7 +71,7 @@ impl Metrics {
         if let Some(list) = &list {
             fleet(registry, list);
         }
-        self.lock(registry, &status);
+        self.lock(registry, &status).await;
         self.holds(registry).await;
         // The records of a former member are no longer updated.
         let jobs =
@@ -146,7 +146,7 @@ impl Metrics {
         gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
     }
 
-    fn lock(&self, registry: &mut Registry, status: &Status) {
+    async fn lock(&self, registry: &mut Registry, status: &Status) {
         let Grants { wait_times, hold_times, release_times, .. } = &*self.grants;
         let help = "Time that clients of this agent waited for a lock before they acquired it";
         registry.register_with_unit("lock_wait", help, Unit::Seconds, wait_times.clone());
@@ -166,6 +166,8 @@ impl Metrics {
         gauge(registry, "lock_waiters", "Clients of this member that wait for a lock", waiters);
         let help = "Those of the waiting clients that call a job";
         registry.register("job_waiters", help, self.grants.job_waiters.clone());
+        let help = "Those of the other waiting clients that stand by for a running holder, one per machine and lock";
+        gauge(registry, "lock_standbys", help, self.table.standbys().await);
     }
 
     /// An agent outside of its group does not know the number, nor does an observer without a member.

@@ -388,7 +388,7 @@ impl Acquirer {
 
     /// Requests the lock from the node. Gives up when the node observes, because it then gets no view.
     async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
-        let _listed = self.table.waiters.add(&call.lock, &call.owner.machine);
+        let _listed = self.table.waiters.add(&call.lock, &call.owner.machine, call.job.is_some());
 
         tokio::select! {
             biased;

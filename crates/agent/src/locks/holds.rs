@@ -327,6 +327,11 @@ pub(crate) fn lacks_renewals(hold: &Hold, expires_in: Duration) -> bool {
     hold.state == State::Held && !hold.terms.is_detached && is_unrenewed(hold.terms.ttl, expires_in)
 }
 
+/// Whether a client works under a hold, and keeps renewing it.
+pub(super) fn has_running_client(hold: &Hold, expires_in: Duration) -> bool {
+    hold.state == State::Held && !hold.terms.is_detached && !lacks_renewals(hold, expires_in)
+}
+
 /// Whether an operator may release a hold. A broken one may belong to a machine that will never report its end.
 fn is_releasable(hold: &Hold) -> bool {
     hold.terms.is_detached || matches!(hold.state, State::Broken(_))

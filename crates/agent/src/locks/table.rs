@@ -104,6 +104,23 @@ impl LockTable {
         v1::LocksResponse { locks: infos_of_holds(&known), ..Default::default() }
     }
 
+    /// The number of clients that stand by here: each waits for a lock that a running client holds.
+    ///
+    /// A machine needs only one standby for a lock. Further clients pile up, as those of cron do behind a command that hangs.
+    pub(crate) async fn standbys(&self) -> usize {
+        let counts = Arc::new(self.waiters.machine_counts());
+        if counts.is_empty() {
+            return 0;
+        }
+
+        let wanted = Arc::clone(&counts);
+        let running = self.node.holds_where(move |hold, expires_in| {
+            wanted.contains_key(&hold.lock) && holds::has_running_client(hold, expires_in)
+        });
+        let locks: BTreeSet<LockName> = running.await.into_iter().map(|it| it.hold.lock).collect();
+        locks.iter().map(|lock| counts[lock]).sum()
+    }
+
     /// The holders of one lock, and the number of waiting clients.
     pub(crate) async fn holders(&self, lock: &LockName) -> Result<v1::HoldersResponse, LockError> {
         let Holders { holders, waiting, silent, .. } = self.node.holders(lock.clone()).await?;

@@ -3,7 +3,7 @@
 use roundelay::{LockName, Name};
 use roundelay_client::api::v1::LockWaiter;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     iter,
     sync::{Mutex, MutexGuard, PoisonError},
 };
@@ -15,8 +15,13 @@ pub(crate) struct Waiters(Mutex<Queues>);
 #[derive(Default)]
 struct Queues {
     arrivals: u64,
-    /// For each lock, the machines by the numbers of their arrivals.
-    machines: BTreeMap<LockName, BTreeMap<u64, Name>>,
+    /// For each lock, the clients by the numbers of their arrivals.
+    machines: BTreeMap<LockName, BTreeMap<u64, Waiter>>,
+}
+
+struct Waiter {
+    machine: Name,
+    is_job: bool,
 }
 
 /// Lists a client until it is dropped.
@@ -27,12 +32,13 @@ pub(super) struct Entry<'a> {
 }
 
 impl Waiters {
-    pub(super) fn add<'a>(&'a self, lock: &'a LockName, machine: &Name) -> Entry<'a> {
+    pub(super) fn add<'a>(&'a self, lock: &'a LockName, machine: &Name, is_job: bool) -> Entry<'a> {
         let mut queues = self.queues();
         queues.arrivals += 1;
 
         let arrival = queues.arrivals;
-        queues.machines.entry(lock.clone()).or_default().insert(arrival, machine.clone());
+        let waiter = Waiter { machine: machine.clone(), is_job };
+        queues.machines.entry(lock.clone()).or_default().insert(arrival, waiter);
         Entry { waiters: self, lock, arrival }
     }
 
@@ -43,7 +49,7 @@ impl Waiters {
 
         let mut places = BTreeMap::new();
         let mut waiters = Vec::new();
-        for machine in listed.chain(iter::repeat(member)).take(count) {
+        for machine in listed.map(|it| &it.machine).chain(iter::repeat(member)).take(count) {
             let place = *places.entry(machine).or_insert_with(|| {
                 waiters.push(LockWaiter { machine: machine.to_string(), count: 0 });
                 waiters.len() - 1
@@ -51,6 +57,19 @@ impl Waiters {
             waiters[place].count += 1;
         }
         waiters
+    }
+
+    /// Returns the number of machines that wait for each lock, without those that only call its job.
+    pub(super) fn machine_counts(&self) -> BTreeMap<LockName, usize> {
+        let count = |waiters: &BTreeMap<u64, Waiter>| {
+            let machines = waiters.values().filter(|it| !it.is_job).map(|it| &it.machine);
+            machines.collect::<BTreeSet<_>>().len()
+        };
+        self.queues()
+            .machines
+            .iter()
+            .map(|(lock, waiters)| (lock.clone(), count(waiters)))
+            .collect()
     }
 
     fn queues(&self) -> MutexGuard<'_, Queues> {
@@ -84,7 +103,8 @@ mod tests {
             all.map(|it| format!("{} {}", it.machine, it.count)).collect::<Vec<_>>()
         };
 
-        let entries = [&observer, &member, &observer].map(|machine| waiters.add(&lock, machine));
+        let entries =
+            [&observer, &member, &observer].map(|machine| waiters.add(&lock, machine, false));
         assert_eq!(divided(3), ["web9 2", "web1 1"]);
         assert_eq!(divided(4), ["web9 2", "web1 2"]);
         assert_eq!(divided(1), ["web9 1"]);

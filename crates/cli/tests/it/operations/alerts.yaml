@@ -108,6 +108,32 @@ tests:
       - {expr: *firing, eval_time: 170m, exp_samples: []}
       - {expr: *firing, eval_time: 270m, exp_samples: [{labels: '{alertname="RoundelayLocksWait"}', value: 1}]}
 
+  - name: a standby is not stuck, but a further waiter is
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x300}
+      - {series: 'roundelay_lock_waiters{instance="web1"}', values: 2x180 3x120}
+      - {series: 'roundelay_job_waiters{instance="web1"}', values: 1x300}
+      - {series: 'roundelay_lock_standbys{instance="web1"}', values: 1x300}
+      - {series: 'roundelay_lock_wait_seconds_count{instance="web1"}', values: 5x300}
+      - {series: 'roundelay_lock_hold_seconds_count{instance="web1"}', values: 5x300}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 170m, exp_samples: []}
+      - {expr: *firing, eval_time: 270m, exp_samples: [{labels: '{alertname="RoundelayLocksWait"}', value: 1}]}
+
+  - name: a long drain is no problem, but another member is
+    interval: 1m
+    input_series:
+      - {series: 'roundelay_view_number{instance="web1"}', values: 3x100}
+      - {series: 'roundelay_draining{instance="web1"}', values: 0x100}
+      - {series: 'roundelay_draining{instance="web2"}', values: 1x100}
+      - {series: 'roundelay_quorum{instance="web2"}', values: 1x100}
+      - {series: 'roundelay_findings{instance="web1", check="member", severity="problem"}', values: 1x60 2x40}
+      - {series: 'roundelay_findings{instance="web2", check="group", severity="problem"}', values: 1x100}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 59m, exp_samples: []}
+      - {expr: *firing, eval_time: 95m, exp_samples: [{labels: '{alertname="RoundelayProblem"}', value: 1}]}
+
   - name: a schedule is overdue by its own time, and a job of version 0.1.1 after two periods
     interval: 1m
     input_series:

@@ -181,6 +181,26 @@ fn every_problem_of_doctor_raises_an_alert() {
 }
 
 #[test]
+fn only_one_waiter_per_machine_stands_by_for_a_running_holder() {
+    let group = Group::joined(2, "");
+    let _leader = group.hold(0, "web");
+    group.ok(0, "lock deploy --detach --ttl 1h");
+
+    let lines = [
+        "lock web -- true",
+        "lock web -- true",
+        "lock deploy -- true",
+        "lock web --every 1h -- true",
+    ];
+    let _waiters = lines.map(|line| group.spawn(1, line));
+    wait_until("one standby among four waiters", || {
+        let metrics = group.get(1, "/metrics");
+        metrics.contains("\nroundelay_lock_waiters 4\n")
+            && metrics.contains("\nroundelay_lock_standbys 1\n")
+    });
+}
+
+#[test]
 fn prometheus_scrapes_agents_in_every_state() {
     if !is_available("Prometheus", "prometheus --version") {
         return;
@@ -300,6 +320,20 @@ fn kubernetes_manifests_are_consistent() {
     assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() >= drain + 10);
     let replicas = spec["replicas"].as_i64().unwrap();
     assert!(args.contains(&format!("--expect={replicas}").as_str()), "{args:?}");
+}
+
+#[test]
+fn kubernetes_hook_leaves_the_witness_its_vote() {
+    let Some(all) = documents("kubernetes.yaml") else { return };
+    let set = all.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
+    let hook = &set["spec"]["template"]["spec"]["containers"][0]["lifecycle"]["preStop"];
+    let words = hook["exec"]["command"].as_array().unwrap()[1..].iter();
+    let line = words.map(|word| word.as_str().unwrap()).collect::<Vec<_>>().join(" ");
+
+    let mut group = Group::joined(3, "");
+    group.run(2, &line).prints(0, "its group expects it back");
+    group[2].expect_exit(0);
+    group.wait_output(0, "members", "witness");
 }
 
 /// A hung agent cannot react to SIGTERM, so it must not get the time for draining.
