@@ -17,6 +17,7 @@ mod pods;
 mod power;
 mod promptness;
 mod redundancy;
+mod retired;
 mod rotation;
 mod slow_disks;
 mod slow_readers;

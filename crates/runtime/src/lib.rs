@@ -92,6 +92,7 @@ mod progress;
 mod readiness;
 mod ready_flag;
 mod request;
+mod retired;
 pub mod roles;
 mod rumor;
 #[cfg_attr(not(feature = "tls"), path = "disabled/security.rs")]

@@ -40,7 +40,7 @@ use outbox::Outbox;
 use reverse::ReverseLink;
 use roundelay_core::{InstanceId, Name, NodeId};
 use std::{net::IpAddr, sync::Arc, time::Duration};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// How long each step may take: resolving a name, connecting, and the introduction.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,6 +79,8 @@ pub(crate) enum LinkEvent {
     Down { peer: NodeId, outbox: Arc<Outbox> },
     /// No process listens at the address of this peer, although its machine answers.
     Absent(NodeId),
+    /// The next attempt to reach this peer is due. The driver answers whether to make it.
+    MayDial { peer: NodeId, answer: oneshot::Sender<bool> },
     /// A peer has a new link to this node.
     Inbound(Box<Arrival>),
     /// A peer has dialed a connection for this node to send on.

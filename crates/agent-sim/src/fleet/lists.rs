@@ -6,6 +6,13 @@ use std::fs;
 pub(crate) const DNS_NAME: &str = "fleet.test";
 
 impl Fleet {
+    /// Starts the first machine of [`List::Addresses`] as at its first start, without `--join`.
+    pub(crate) fn start_without_list(&mut self, at: usize) {
+        self.hosts[at].flags.clear();
+        self.start(at);
+        assert!(self.hosts[at].flags.iter().all(|flag| !flag.starts_with("--join")));
+    }
+
     pub(super) fn join_flags(&self, at: usize) -> Vec<String> {
         let host = &self.hosts[at];
         let listen = format!("--listen={}", host.machine.ip);

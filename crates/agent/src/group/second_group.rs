@@ -19,6 +19,8 @@ use tokio::{
 };
 
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
+/// Only one in this many looks includes the retired machines that the list still names.
+const RETIRED_EVERY: u64 = 12;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of unknown machines that one round asks, and the most that are reported.
 const ASKED_MAX: usize = 16;
@@ -43,11 +45,12 @@ impl SecondGroup {
 
     /// Looks again and again while this agent is a member, and logs when it finds a group. Never returns.
     pub(super) async fn watch(&self, output: &Output) {
-        loop {
+        for round in 1.. {
             sleep(LOOK_PAUSE).await;
             // Observers may be thousands. They report what their members find.
             let grants = self.node.view().is_some() && self.node.standing() == Standing::Clear;
-            let found = if grants { self.look().await } else { Vec::new() };
+            let skips_retired = round % RETIRED_EVERY != 0 && self.machines().is_empty();
+            let found = if grants { self.look_at_list(skips_retired).await } else { Vec::new() };
 
             let first = found.first().cloned();
             if self.found.send_replace(found).is_empty()
@@ -60,8 +63,16 @@ impl SecondGroup {
 
     /// Asks the machines that were found before, and some of those that gossip does not know.
     pub(super) async fn look(&self) -> Vec<v1::OtherGroup> {
-        let known: BTreeSet<String> =
+        self.look_at_list(false).await
+    }
+
+    async fn look_at_list(&self, skips_retired: bool) -> Vec<v1::OtherGroup> {
+        let mut known: BTreeSet<String> =
             self.node.members().await.into_iter().map(|it| it.address).collect();
+        if skips_retired {
+            known.extend(self.node.retired_addresses().await);
+        }
+
         let listed = self.list.read().await.into_iter().map(|entry| entry.address);
         let mut unknown: Vec<String> = listed.filter(|address| !known.contains(address)).collect();
 

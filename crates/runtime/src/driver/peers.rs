@@ -79,6 +79,9 @@ impl Peers {
             LinkEvent::Absent(peer) => {
                 executor.command(Command::Gossip(gossip::Command::Absent(peer)));
             }
+            LinkEvent::MayDial { peer, answer } => {
+                _ = answer.send(self.shared.retired.may_dial(peer, executor.stack()));
+            }
             LinkEvent::Inbound(arrival) => {
                 self.shared.learn(&arrival.name);
                 self.note_arrival(arrival.is_reverse(), executor);
@@ -135,6 +138,7 @@ impl Peers {
             match wire::decode(bytes?, &mut self.cache, join)? {
                 Decoded::Message(message) => {
                     self.learn_departed(&message);
+                    self.shared.retired.on_message(&message, executor.stack());
                     executor.input(Input::Message { from, message });
                 }
                 Decoded::Labeled(message, labels) => {

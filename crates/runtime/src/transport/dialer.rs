@@ -32,8 +32,8 @@ use std::{
 };
 use tokio::{
     io::AsyncWriteExt as _,
-    sync::{Notify, watch},
-    time::{Instant, sleep},
+    sync::{Notify, oneshot, watch},
+    time::{Instant, sleep, timeout},
 };
 
 /// The pauses between attempts.
@@ -244,10 +244,12 @@ impl Connector {
     }
 
     async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
-        // A separate task closes the connection gracefully if it succeeds too late.
+        // A separate task closes the connection gracefully if it is no longer needed. The task has its own time limit,
+        // or the system would keep calling a silent address for minutes.
         let open = |address| {
-            let connecting = tokio::spawn(connect(address, self.open.clone()));
-            async { connecting.await.map_err(io::Error::other)? }
+            let connecting = timeout(HANDSHAKE_TIMEOUT, connect(address, self.open.clone()));
+            let connecting = tokio::spawn(connecting);
+            async { connecting.await.map_err(io::Error::other)?? }
         };
 
         let limit = TimeLimit::EachStep(HANDSHAKE_TIMEOUT);
@@ -395,13 +397,30 @@ impl Dialer {
             }
 
             tokio::select! {
-                () = sleep(jittered(backoff.pause())) => backoff.grow(),
+                () = self.next_attempt(&mut backoff) => {}
                 () = self.shared.dial_now.notified() => {}
                 _ = stopped.changed() => break,
             }
         }
 
         self.forget_failure();
+    }
+
+    /// Waits for one pause, and for further ones while the node leaves this peer alone.
+    async fn next_attempt(&self, backoff: &mut Backoff) {
+        loop {
+            sleep(jittered(backoff.pause())).await;
+            backoff.grow();
+
+            let (answer, may_dial) = oneshot::channel();
+            self.connector.report(LinkEvent::MayDial { peer: self.peer.id(), answer }).await;
+            if may_dial.await != Ok(false) || *self.shared.has_incoming.borrow() {
+                return;
+            }
+
+            // Another machine may have the address by now, and its refusal is no problem of the group.
+            self.forget_failure();
+        }
     }
 
     /// Dials, unless the first link exists already.
