@@ -45,9 +45,7 @@ impl Fleet {
     /// Returns three members and an observer that can be promoted, which is the last one.
     fn with_successor(&mut self) -> [usize; 4] {
         self.start_all(&[0, 1, 2]);
-        self.run(0, async {
-            calls().await.unwrap().resize(v1::ResizeRequest { size: 3 }).await.unwrap();
-        });
+        self.resize(0, 3);
 
         let observer = self.add_machine(false);
         self.start_all(&[observer]);
