@@ -154,14 +154,14 @@ impl Fitness {
 
 // The judgements.
 impl Fitness {
-    /// Returns why the node is unfit now.
+    /// Returns why the node is unfit now. Stalls come first, because one that falls into a save makes the disk look slow.
     pub(crate) fn cause(&self, now: Time) -> Option<Cause> {
-        if self.sync_time(now) >= SLOW {
+        if self.stalls.are_frequent(now) {
+            Some(Cause::Stalls)
+        } else if self.sync_time(now) >= SLOW {
             Some(Cause::SlowDisk)
-        } else if self.has_failed {
-            Some(Cause::CannotSave)
         } else {
-            self.stalls.are_frequent(now).then_some(Cause::Stalls)
+            self.has_failed.then_some(Cause::CannotSave)
         }
     }
 

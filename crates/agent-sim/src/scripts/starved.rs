@@ -83,6 +83,7 @@ fn starved_machine_names_the_cause_and_returns() {
         assert!(fleet.has_printed(0, &format!("n2 {STALLS}")));
         assert!(fleet.has_printed(2, &format!("this machine {STALLS}")));
         assert!((0..3).all(|at| !fleet.has_printed(at, "the disk of")));
+        assert!(fleet.has_printed(0, "unless its witness n2 can vote"));
         assert_eq!(fleet.unfit(2).unwrap().cause, "stalls");
         assert!(fleet.doctor(2).unwrap().iter().any(|it| it.contains(STALLS)));
 
@@ -178,6 +179,16 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
             assert!(starved.iter().all(|at| !fleet.has_printed(*at, "observing")));
         });
     }
+}
+
+#[test]
+fn starved_member_without_a_majority_does_not_observe() {
+    on_fleet(Setup::of(3), |fleet| {
+        (0..2).for_each(|at| fleet.kill(at));
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        assert!(fleet.has_printed(2, STALLS) && !fleet.has_printed(2, "is an observer"));
+    });
 }
 
 #[test]

@@ -451,7 +451,7 @@ fn advice_works_at_once_if_the_third_is_lost_with_the_only_copy_of_a_message() {
 fn every_force_line_names_the_silent_witness() {
     on_fleet(durable(), |fleet| {
         lose_witness(fleet, Fleet::cut_power);
-        assert!(fleet.has_printed(1, "stops it while its witness n2 is away"));
+        assert!(fleet.has_printed(1, "stops it unless its witness n2 can vote"));
         fleet.discard(0);
         fleet.wait(secs(10));
         assert!(fleet.has_printed(1, "Start n0 or n2, or check the network. Only if"));

@@ -25,7 +25,8 @@ pub(super) async fn run(args: Force) -> anyhow::Result<ExitCode> {
 
     with_output(call, Patience::within(call.timeout), async |output| {
         let must_pause = use_agent(call, Awaited::Change, output, async |agent| {
-            if let Some(witness) = overlooked_witness(agent, &args.dead).await? {
+            // A failed check must not prevent the recovery, which reports the errors of its own call.
+            if let Ok(Some(witness)) = overlooked_witness(agent, &args.dead).await {
                 output.stderr_line(witness_warning(&escape(&witness))).await;
                 if io::stderr().is_terminal() {
                     return Ok(true);

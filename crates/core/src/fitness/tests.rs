@@ -93,6 +93,15 @@ fn stall_during_a_test_is_not_blamed_on_the_disk() {
 }
 
 #[test]
+fn bad_test_does_not_hide_frequent_stalls() {
+    for (took, is_ok) in [(STALL, true), (QUICK, false)] {
+        let mut fitness = stalled(STALL, &[2, 4, 6]);
+        fitness.on_tested(took, is_ok, at(8));
+        assert_eq!(fitness.cause(at(8)), Some(Cause::Stalls));
+    }
+}
+
+#[test]
 fn stalling_member_accuses_itself_only_when_it_can_go() {
     let mut fitness = stalled(STALL, &[2, 4, 6]);
     assert_eq!(

@@ -96,19 +96,20 @@ impl Stack {
         let (Some(group), Some(role)) = (&mut self.group, &mut self.role) else { return };
         let now = cx.now();
 
-        if group.change.machine.view().is_some() {
-            let handicap = group.fitness.handicap(now);
-            let stalls = group.fitness.cause(now) == Some(Cause::Stalls);
-            let is_accused = group.change.machine.is_accused();
+        let change = &group.change.machine;
+        let wants_to_go = group.fitness.cause(now) == Some(Cause::Stalls)
+            && change.reaches_quorum()
+            && role.roles.machine.can_be_spared(now);
+        if change.view().is_some() {
             role.roles.step(cx, |roles, cx| {
-                roles.announce_handicap(handicap, cx);
-                roles.update_yielding(stalls, is_accused, cx);
+                roles.announce_handicap(group.fitness.handicap(now), cx);
+                roles.update_yielding(wants_to_go, change.is_accused(), cx);
             });
         }
 
         // A removal ends the guards of a member. One that yields gets no new ones, so it waits for the last of them.
         let roles = &role.roles.machine;
-        let can_go = roles.is_yielding() && roles.can_be_spared(now) && !group.has_clients();
+        let can_go = wants_to_go && roles.is_yielding() && !group.has_clients();
 
         let verdict = group.fitness.on_beat(can_go, now);
         for member in group.change.machine.set_verdict(verdict) {

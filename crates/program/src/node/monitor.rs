@@ -236,6 +236,7 @@ impl Monitor {
 
         let members = view.members.iter().map(|member| &member.name);
         let witness = plan.absent.witness().map(|voter| &voter.name);
+        // A witness that has just left the view may be stopping, so the words must be true either way.
         let Standing { tolerance, .. } = standing_without(&[], members, witness);
         v1::Majority { tolerance, ..<_>::default() }.sentence()
     }
@@ -291,7 +292,11 @@ impl Monitor {
             && let Some(last) = self.node.last_view().await
         {
             let members = last.members.iter().map(|(name, _)| name);
-            let standing = standing_without(&unheard, members, last.witness.as_ref());
+            let silent_witness = last.witness.iter().filter(|name| !self.book.is_up(name.id()));
+            let absent = unheard.iter().map(String::as_str).chain(silent_witness.map(Name::as_str));
+
+            let absent: Vec<&str> = absent.collect();
+            let standing = standing_without(&absent, members, last.witness.as_ref());
             if standing.needs.is_some() {
                 (unheard, needs) = (standing.absent, standing.needs);
             }
@@ -384,23 +389,21 @@ pub fn refusing_link(node: &Node, dead: &[Name]) -> Option<FailedLink> {
     links.filter(|link| link.is_refused).find(|link| link.peer.as_deref().is_some_and(is_dead))
 }
 
-/// Says how the majority stands without the `unheard` members. The witness counts as absent: it has just left the view,
-/// or its vote would have prevented the loss of the majority.
+/// Says how the majority stands without these machines. A running witness adds nothing: with its vote, the node would
+/// not have lost its majority.
 fn standing_without<'a>(
-    unheard: &'a [String],
+    absent: &[&'a str],
     members: impl Iterator<Item = &'a Name>,
     witness: Option<&'a Name>,
 ) -> Standing {
     let members: Vec<&str> = members.map(Name::as_str).collect();
-    let witness = witness.map(Name::as_str);
-    let absent = unheard.iter().map(String::as_str).chain(witness).collect();
 
     standing(&Voters {
         first: members.first().copied(),
         members,
-        witness,
-        absent,
-        witness_fails: false,
+        witness: witness.map(Name::as_str),
+        absent: absent.into(),
+        witness_fails: true,
     })
 }
 

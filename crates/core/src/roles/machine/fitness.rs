@@ -58,9 +58,7 @@ impl Roles {
     ///
     /// Suppose A has accused itself, stops stalling, and grants a lock at once. B and C may have endorsed the accusation
     /// already, and their next view would end that lock. So A serves nobody while it `is_accused`.
-    pub(crate) fn update_yielding(&mut self, stalls: bool, is_accused: bool, cx: &mut Cx<'_>) {
-        let wants_to_go = stalls && self.can_be_spared(cx.now());
-
+    pub(crate) fn update_yielding(&mut self, wants_to_go: bool, is_accused: bool, cx: &mut Cx<'_>) {
         match self.phase {
             Phase::Member if wants_to_go => self.enter(Phase::Yielding, cx),
             Phase::Yielding if !wants_to_go && !is_accused => self.enter(Phase::Member, cx),
