@@ -566,6 +566,11 @@ impl Stack {
             (Command::DiskTested(took), _) => self.on_disk_tested(took, true, cx),
             (Command::DiskFailed(took), _) => self.on_disk_tested(took, false, cx),
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
+            (Command::Forget(peer), _) => {
+                if let Some(gossip) = &mut self.gossip {
+                    gossip.step(cx, |gossip, cx| gossip.dismiss(peer, cx));
+                }
+            }
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {

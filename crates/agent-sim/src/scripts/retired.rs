@@ -11,6 +11,7 @@ use tokio::{io::AsyncReadExt as _, task::JoinSet, time::timeout};
 
 /// The machine that goes.
 const GONE: usize = 0;
+const OBSERVER: usize = 4;
 const SPAN: Duration = secs(20);
 /// The longest pause of a dialer, and the time for a call.
 const PACE: Duration = millis(2100);
@@ -82,6 +83,27 @@ fn two_members_look_for_a_machine_that_has_left() {
         }
         assert_eq!(dialers(fleet), 2);
     });
+}
+
+#[test]
+fn nobody_dials_a_forgotten_machine_until_it_returns() {
+    let stop = |fleet: &mut Fleet| fleet.stop(&[GONE]);
+    let kill = |fleet: &mut Fleet| fleet.kill(GONE);
+
+    for (end, is_replaced) in [(kill as fn(&mut Fleet), false), (stop, true), (leave, false)] {
+        on_fleet(listed(), |fleet| {
+            if is_replaced {
+                keep_three(fleet);
+            }
+            end(fleet);
+            fleet.wait(secs(10));
+
+            fleet.forget_member(OBSERVER, GONE).unwrap();
+            assert_eq!(dialers(fleet), 0);
+
+            fleet.start_all(&[GONE]);
+        });
+    }
 }
 
 #[test]

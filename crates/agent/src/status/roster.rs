@@ -326,7 +326,8 @@ impl<'a> Census<'a> {
         let plan = self.plan.filter(|_| member);
         let voter = plan.and_then(|plan| plan.voters.iter().find(|voter| voter.name.id() == id));
 
-        let observer = record.filter(|record| self.observes(record));
+        // The record of a forgotten member is outside of the group, too.
+        let observer = record.filter(|record| state != State::Left && self.observes(record));
         let promotion = observer.map_or(Promotion::Unspecified, |it| promotion(it.life, self.plan));
         let is_awaited = self.voters.is_some_and(|voters| voters.absent().any(|it| it == id));
         let witness = self.plan.and_then(|plan| plan.absent.witness());

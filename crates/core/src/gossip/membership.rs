@@ -206,6 +206,22 @@ impl Membership {
         self.spread(0, &left, &shared.neighbors, cx);
     }
 
+    /// Like [`Self::forget`], but the record also takes the node out of the group, whose former members are dialled.
+    pub(super) fn dismiss(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
+        if self.members.is_gone(peer, &shared.neighbors)
+            && let Some(known) = self.members.get(peer).filter(|known| known.in_group)
+        {
+            // Only a higher incarnation replaces the record of a node that has left. A node that returns refutes it.
+            let incarnation = known.incarnation.saturating_add(1);
+            let record =
+                Member { incarnation, state: MemberState::Left, in_group: false, ..known.clone() };
+            self.merge(&record, shared, cx);
+            self.relink_soon(cx);
+        }
+
+        self.forget(peer, shared, cx);
+    }
+
     // ---- Records ----
 
     /// Merges records and forwards the new ones. Level [`LEVELS`] marks a part of a member table.

@@ -240,7 +240,7 @@ pub struct Member {
     pub life: InstanceId,
     /// Its address, as `host:port`.
     pub address: String,
-    /// Only the member itself increases this number, to refute a wrong record.
+    /// The member increases this number to refute a wrong record. Other nodes do so only when they forget it.
     pub incarnation: u64,
     /// Its state.
     pub state: MemberState,
