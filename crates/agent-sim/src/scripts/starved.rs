@@ -172,7 +172,9 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
     for (setup, starved) in no_majority.into_iter().chain([cannot_observe, no_disks]) {
         on_fleet(setup, |fleet| {
             let view = fleet.judge.newest_view();
-            starved.iter().for_each(|at| fleet.starve(*at));
+            for at in starved {
+                fleet.starve(*at);
+            }
 
             fleet.wait(REPLACEMENT);
             assert_eq!(fleet.judge.newest_view(), view, "{setup:?}");
