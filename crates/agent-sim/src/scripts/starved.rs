@@ -85,7 +85,10 @@ fn starved_machine_names_the_cause_and_returns() {
         assert!((0..3).all(|at| !fleet.has_printed(at, "the disk of")));
         assert!(fleet.has_printed(0, "unless its witness n2 can vote"));
         assert_eq!(fleet.unfit(2).unwrap().cause, "stalls");
-        assert!(fleet.doctor(2).unwrap().iter().any(|it| it.contains(STALLS)));
+        for at in [0, 2] {
+            let findings = fleet.doctor(at).unwrap().join("\n");
+            assert!(findings.contains(STALLS) && !findings.contains("not in the"), "{findings}");
+        }
 
         fleet.heal();
         fleet.wait(secs(20));
@@ -217,6 +220,24 @@ fn starved_witness_votes_when_a_member_fails() {
         fleet.wait(REPLACEMENT);
         assert!(fleet.has_member(0) && !fleet.has_member(2));
     });
+}
+
+#[test]
+fn starved_witness_joins_when_a_member_stops() {
+    // The stops fall on all parts of the period of two seconds.
+    for delay in [0, 500, 1000, 1500].map(millis) {
+        on_fleet(Setup::of(3), |fleet| {
+            fleet.starve(2);
+            fleet.wait(REPLACEMENT + delay);
+
+            fleet.stop(&[0]);
+            fleet.wait(secs(15));
+            assert!(fleet.has_member(2), "after a stop at {delay:?}");
+
+            fleet.kill(1);
+            fleet.start_all(&[0]);
+        });
+    }
 }
 
 #[test]

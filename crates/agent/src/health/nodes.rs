@@ -46,6 +46,12 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         _ if evidence.is_merely_absent(node) => None,
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
+        // The finding about its fitness says why it is no member.
+        Some(Ok(Probe { examined: Some(Ok(examined)), .. }))
+            if examined.unfit.is_some() && !node.member && evidence.status.quorum =>
+        {
+            None
+        }
         Some(probe) => Some(reachability(node, probe, evidence)),
         None if node.name != evidence.status.node && is_expected(node) => {
             Some(outsider(node, evidence))

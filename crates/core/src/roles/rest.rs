@@ -63,7 +63,11 @@ impl Rest {
 
         let known: Vec<bool> = staying.iter().filter_map(is_no_better).collect();
         let no_better = known.iter().filter(|it| **it).count();
-        !staying.is_empty() && 2 * no_better < known.len().max(1)
+
+        // Suppose A stops, and C, the witness, stalls through the ballot that would admit it (W4). B would be left alone,
+        // and its failure would stop the group for as long as C rests.
+        let fewest = if own.cause == Cause::Stalls { 2 } else { 1 };
+        staying.len() >= fewest && 2 * no_better < known.len().max(1)
     }
 
     /// Whether the view can do without this member: most of its members stay, and report no handicap. Two members

@@ -17,15 +17,15 @@ The group continues without the agent. To rejoin, start the agent again. For a r
 SIGTERM instead: that spares the commands, which go on if the agent is back within a few seconds.
 
 An agent that drains grants no new locks, and leaves when its last command has ended. It goes on \
-draining if you interrupt this command. Call it again to change the time limit.")]
+draining if you interrupt this command. Call it again to change the time limit.
+
+With --keep-vote, a machine in a group of three remains the witness. If it does not return, run `roundelay forget`.")]
 pub(crate) struct Leave {
     /// Wait up to this time for the commands that hold locks through the agent, then stop them
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) drain: Option<Duration>,
 
     /// After the drain, stop as after SIGTERM, so that the group expects the agent back
-    ///
-    /// In a group of three, the machine remains the witness. If it does not return, run `roundelay forget`.
     #[arg(long, requires = "drain", conflicts_with = "cancel")]
     pub(crate) keep_vote: bool,
 
