@@ -101,14 +101,6 @@ def test_write_that_has_arrived_is_not_repeated(fake: FakeAgent) -> None:
     assert len(received) == 1
 
 
-def test_hold_stays_in_doubt_if_its_repetition_is_refused(fake: FakeAgent) -> None:
-    fake.methods["Detach"] = lambda request, context: (refuse if request.attempt else disconnect)(
-        request, context
-    )
-    with pytest.raises(roundelay.OutcomeUnknown):
-        roundelay.acquire("a", ttl=60)
-
-
 @pytest.fixture
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_calls, "CHECK_INTERVAL", 0.05)

@@ -115,7 +115,7 @@ def renew(name: str, hold: str, *, timeout: float | None = None, agent: _api.Add
 
 
 def release(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
-    """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
+    """Releases the detached hold with this id. Raises `NotHeld` if it had ended before this call."""
     run(_holds.release(name, hold, timeout, agent))
 
 
@@ -274,7 +274,7 @@ def deliveries(
     With `once`, the stream begins at position 1 by default, and ends after the messages that the agent has
     now. The other options are those of `subscribe`.
     """
-    return Stream(Feed(Order(start, once), naming(name, state_dir), timeout, agent))
+    return Stream(Feed(Order(start, once, timeout), naming(name, state_dir), timeout, agent))
 
 
 class Stream(Iterator[T]):

@@ -1,4 +1,4 @@
-"""Short calls, which may wait for an agent that starts, restarts or is frozen.
+"""Single attempts of short calls, whose agent may be slow or frozen.
 
 A call is a generator of steps, so that the blocking client and the one for asyncio share its logic.
 """
@@ -13,9 +13,9 @@ from . import _api
 from ._arguments import SECONDS_MAX, check_seconds
 from ._errors import Error, NoAgent, NotSent, OutcomeUnknown, Unavailable
 from ._io import loop, runners
-from ._io.call import Call
+from ._io.call import Call, Code
 from ._io.connection import Connection
-from ._io.steps import Condition, Notifier, Steps, T
+from ._io.steps import Condition, Notifier, Steps
 from ._status import cause_of_wait
 
 #: Returns the reason why a call may wait forever, if there is one.
@@ -29,6 +29,8 @@ RETRY = 0.1
 ANSWER_TIMEOUT = 5.0
 #: Seconds for which a call without a timeout waits for an agent that it has lost, or that is frozen.
 RESTART_MAX = 30.0
+#: An agent has accepted a call that it keeps open for these seconds.
+ACCEPTED_AFTER = 2.0
 #: Seconds for an answer that is due when the timeout ends. The only attempt of a timeout of 0 has them, too.
 MARGIN = 3.0
 #: Seconds between checks of the agent during a long call.
@@ -71,41 +73,8 @@ class Deadline:
         return Deadline(RESTART_MAX) if self.timeout is None else self
 
     def allows_retry(self) -> bool:
-        """Whether another attempt would have time for its answer. Calls without a timeout make only one."""
+        """Whether another attempt would have time for its answer."""
         return (self.left() or 0) > 2 * RETRY
-
-
-def write(
-    method: str,
-    fields: Mapping[str, object],
-    deadline: Deadline,
-    address: str,
-    explained: Explainer = _api.explained,
-) -> Steps[_api.Proto]:
-    """Makes a request that changes something. It reaches the agent at most once, unless it is refused."""
-
-    def attempt() -> Steps[_api.Proto]:
-        yield from probe(address, deadline.after_loss().limit())
-        return (yield from ask(address, method, fields, deadline.limit(), explained))
-
-    return (yield from repeat(attempt, deadline))
-
-
-def repeat(attempt: Callable[[], Steps[T]], deadline: Deadline, restart: Deadline | None = None) -> Steps[T]:
-    """Repeats an attempt for as long as it certainly has no effect.
-
-    `restart` replaces the deadline once the agent is absent, because it has to start and find its group.
-    """
-    while True:
-        try:
-            return (yield from attempt())
-        except (NotSent, Unavailable) as error:
-            if restart and isinstance(error, NotSent):
-                deadline = restart
-            if not deadline.allows_retry():
-                yield deadline.left() or 0.0
-                raise
-        yield RETRY
 
 
 def probe(address: str, limit: float | None) -> Steps[_api.Proto]:
@@ -114,11 +83,15 @@ def probe(address: str, limit: float | None) -> Steps[_api.Proto]:
 
 
 def read(
-    address: str, method: str, limit: float | None, fields: Mapping[str, object] | None = None
+    address: str,
+    method: str,
+    limit: float | None,
+    fields: Mapping[str, object] | None = None,
+    on_accepted: Callable[[], object] | None = None,
 ) -> Steps[_api.Proto]:
     """Asks a question. It changes nothing, so the caller may always repeat it."""
     with harmless():
-        return (yield from ask(address, method, fields or {}, limit))
+        return (yield from ask(address, method, fields or {}, limit, on_accepted=on_accepted))
 
 
 @contextmanager
@@ -137,11 +110,16 @@ def ask(
     limit: float | None,
     explained: Explainer = _api.explained,
     advice: Advice | None = None,
+    on_accepted: Callable[[], object] | None = None,
 ) -> Steps[_api.Proto]:
     """Makes one call. Without a limit, it lasts for as long as the agent responds."""
+    began = time.monotonic()
     call = _api.start(loop.current().shared(address), method, fields, limit)
     try:
         yield from supervise(call, call.is_done, address, limit, advice, runners.warn)
+        if on_accepted and was_accepted(call, began):
+            on_accepted()
+
         with explained(address):
             return (yield from call.result())
     except Frozen as error:
@@ -152,6 +130,15 @@ def ask(
         raise (yield from _explain_delay(error, address, method, fields)) from None
     finally:
         call.cancel()
+
+
+def was_accepted(call: Call, began: float) -> bool:
+    """Whether the agent has answered a call that has just ended, or has kept it open for long enough."""
+    if not (call.stream and call.is_done()):
+        return False
+    if call.error is None:
+        return True
+    return call.error.code != Code.DEADLINE_EXCEEDED and time.monotonic() >= began + ACCEPTED_AFTER
 
 
 def _explain_delay(error: Error, address: str, method: str, fields: Mapping[str, object]) -> Steps[Error]:

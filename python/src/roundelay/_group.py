@@ -2,10 +2,9 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Literal
 
-from . import _api, _calls
+from . import _api
 from ._arguments import check_texts
 from ._calls import Deadline, Frozen
 from ._errors import NoAgent, NotSent, Refused, Unavailable
@@ -13,6 +12,7 @@ from ._io.runners import warn
 from ._io.steps import Steps
 from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
+from ._retry import Failure, Policy, Retry, write
 from ._status import Doubt, doubt_of
 from ._turns import Turn
 
@@ -62,12 +62,12 @@ def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Addre
     check_texts(job=name)
     address = _api.address_of(agent)
     deadline = Deadline(timeout)
-    write = partial(_calls.write, "PauseJob", {"name": name, "paused": paused}, deadline, address)
 
     with Turn(address, "PauseJob", deadline) as turn:
-        was_queued = yield from turn.wait()
+        repeated = Failure.WITHOUT_EFFECT if (yield from turn.wait()) else Failure.NONE
+        retry = Retry(Policy(at_first=repeated, later=repeated), deadline)
         try:
-            yield from _calls.repeat(write, deadline.after_loss()) if was_queued else write()
+            yield from write(retry, address, "PauseJob", {"name": name, "paused": paused})
         except NoAgent as error:
             # A call that has lost its answer has not waited for the agent, so it must not end the queue.
             if not isinstance(error, NotSent | Frozen):

@@ -9,15 +9,23 @@ from functools import partial
 
 from . import _api, _calls, _held
 from ._arguments import check_texts
-from ._calls import Deadline, Frozen
-from ._errors import Error, LockBroken, NoAgent, NotHeld, NotSent, OutcomeUnknown, Refused, Unavailable
+from ._calls import Deadline
+from ._errors import LockBroken, NotHeld, OutcomeUnknown, Refused
 from ._io.call import CallError, Code
 from ._io.steps import Steps
-from ._request import LockOptions, LockRequest
+from ._request import LockOptions, LockRequest, answer_timeout
+from ._retry import Failure, Final, Policy, Retry, write
 from ._session import Caller
 
 #: The versions of agents that would take a repeated request for a new one.
 WITHOUT_ATTEMPTS = ("0.1.0", "0.1.1", "0.1.2")
+
+#: The agent releases the hold of an earlier attempt.
+ACQUIRING = Policy(at_first=Failure.UNKNOWN, later=Failure.ANY)
+#: A renewal or a release names its hold, so a second one does no harm.
+CHANGING = Policy()
+#: A second attempt could break the lock of the next holder.
+BREAKING = Policy(with_timeout=Failure.WITHOUT_EFFECT)
 
 
 @dataclass(frozen=True)
@@ -54,58 +62,51 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     caller = Caller(address)
     request = LockRequest(options, caller.is_nested())
     advice = partial(caller.advice_on, options.name)
+    retry = Retry(ACQUIRING, request.deadline)
 
     def attempt() -> Steps[_api.Proto]:
-        yield from _calls.probe(address, request.answer_timeout())
+        status = yield from _calls.probe(address, answer_timeout(retry))
+        if retry.doubt and status.version in WITHOUT_ATTEMPTS:
+            raise Final(retry.doubt)
+
+        fields = request.fields()
         limit = request.deadline.with_margin()
-        granted = yield from _calls.ask(address, "Detach", request.fields(), limit, _explained, advice)
+        granted = yield from _calls.ask(
+            address, "Detach", fields, limit, _explained, advice, retry.note_accepted
+        )
         _held.forget_exchanges()
         return granted
 
-    doubt = None
-    while True:
-        try:
-            return _to_hold((yield from _calls.repeat(attempt, request.deadline)))
-        except (NotSent, Unavailable) as error:
-            # The hold of an earlier attempt may still exist.
-            raise doubt or error from None
-        except NoAgent as error:
-            doubt = error
-            if isinstance(error, Frozen) or not (
-                yield from _can_repeat(address, request.deadline.after_loss())
-            ):
-                raise
-
-
-def _can_repeat(address: str, deadline: Deadline) -> Steps[bool]:
-    """Waits for a lost agent, and returns whether it releases the hold of an earlier attempt."""
-    try:
-        status = yield from _calls.repeat(lambda: _calls.probe(address, deadline.left()), deadline)
-    except Error:
-        return False
-    return status.version not in WITHOUT_ATTEMPTS and deadline.allows_retry()
+    return _to_hold((yield from retry.run(attempt)))
 
 
 def renew(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[Hold]:
-    return _to_hold((yield from _write("Renew", _hold_request(name, hold), timeout, agent)))
+    fields = _hold_request(name, hold)
+    retry = Retry(CHANGING, Deadline(timeout))
+    return _to_hold((yield from write(retry, _api.address_of(agent), "Renew", fields, _explained)))
 
 
 def release(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
-    yield from _write("Release", _hold_request(name, hold), timeout, agent)
+    fields = _hold_request(name, hold)
+    retry = Retry(CHANGING, Deadline(timeout))
+
+    try:
+        yield from write(retry, _api.address_of(agent), "Release", fields, _explained)
+    except NotHeld:
+        # An earlier attempt may have released the hold.
+        if not retry.doubt:
+            raise
 
 
 def break_lock(
     name: str, by: str | None, timeout: float | None, agent: _api.Address | None
 ) -> Steps[list[Holder]]:
     check_texts(name=name, by=by)
-    answer = yield from _write("Break", {"lock": name, "by": by or _user()}, timeout, agent)
+    fields = {"lock": name, "by": by or _user()}
+    retry = Retry(BREAKING, Deadline(timeout))
+
+    answer = yield from write(retry, _api.address_of(agent), "Break", fields, _explained)
     return _to_holders(name, answer)
-
-
-def _write(
-    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
-) -> Steps[_api.Proto]:
-    return _calls.write(method, fields, Deadline(timeout), _api.address_of(agent), _explained)
 
 
 def _hold_request(name: str, hold: str) -> dict[str, object]:

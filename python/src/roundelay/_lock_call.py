@@ -6,18 +6,20 @@ while the work may run. Each lock has its own connection, so no other call can e
 """
 
 import math
+import time
 from collections.abc import Callable
 from weakref import WeakKeyDictionary
 
 from . import _api, _calls, _lock
-from ._errors import NoAgent, Refused, Unavailable
+from ._errors import Error, Refused
 from ._io import loop
 from ._io.call import CallError, Code
 from ._io.connection import Connection
 from ._io.steps import Notifier, Steps
 from ._jobs import NotDue, to_run
 from ._lock import Lock
-from ._request import LockOptions, LockRequest
+from ._request import LockOptions, LockRequest, answer_timeout
+from ._retry import Failure, Final, Policy, Retry
 
 #: Seconds for the agent to confirm a release.
 RELEASE_TIMEOUT = 2.0
@@ -27,6 +29,9 @@ RECORD_TIMEOUT = 30.0
 RETRY = 0.05
 #: Seconds for which a check of the agent also serves the next locks on its connection.
 CHECK_VALID = 0.025
+
+#: Until the work begins, a request ends with its call, and so it can be repeated.
+POLICY = Policy(later=Failure.ANY, has_effect=False)
 
 DISCONNECTED = "the connection to the agent has ended"
 
@@ -44,6 +49,7 @@ class LockCall(Notifier):
         self._request = request
         self._address = address
         self._warn = warn
+        self._retry = Retry(POLICY, request.deadline)
 
         #: The lock, once it has enough time left to begin the work.
         self.granted: Lock | None = None
@@ -116,7 +122,7 @@ class LockCall(Notifier):
 
     def _run(self) -> Steps[None]:
         try:
-            loss = yield from self._follow_attempts()
+            loss = yield from self._retry.run(self._attempt)
             self._fail(loss, Refused(f"cannot acquire the lock {self._name}: {loss}"))
         except Exception as error:
             self._fail(DISCONNECTED, error)
@@ -130,37 +136,30 @@ class LockCall(Notifier):
             self.refusal = error
         self.notify()
 
-    def _follow_attempts(self) -> Steps[str]:
-        """Requests the lock, and again while it waits for an agent that is away. Returns why it is lost."""
-        deadline = self._request.deadline
-        while True:
-            try:
-                return (yield from self._attempt())
-            except (NoAgent, Unavailable):
-                if self.granted:
-                    raise
-                if self._is_queued:
-                    deadline = self._request.deadline.after_loss()
-                if not deadline.allows_retry():
-                    yield deadline.left() or 0
-                    raise
-
-            # The work has not begun, and the call has ended, so the request can be repeated.
-            self._is_queued = False
-            self._lock = None
-            self._due = None
-            self._hold = ""
-            yield _calls.RETRY
-
     def _attempt(self) -> Steps[str]:
+        """Requests the lock, and follows it. Returns why it is lost."""
+        self._is_queued = False
+        self._lock = None
+        self._due = None
+        self._hold = ""
         self._reconnect()
         yield from self._check_agent()
 
-        with _api.explained(self._address):
-            # The call has to outlive this task: ending it would free the lock while the work continues.
-            self._events = _api.start(self._connection, "Lock", self._request.fields())
-            self.was_sent = True
-            return (yield from self._follow_calls())
+        began = time.monotonic()
+        try:
+            with _api.explained(self._address):
+                # The call has to outlive this task: ending it would free the lock while the work continues.
+                self._events = _api.start(self._connection, "Lock", self._request.fields())
+                self.was_sent = True
+                return (yield from self._follow_calls())
+        except Error as error:
+            if self.granted:
+                raise Final(error) from None
+            if self._is_queued:
+                self._retry.note_queued()
+            elif self._events.error and _calls.was_accepted(self._events, began):
+                self._retry.note_accepted()
+            raise
 
     def _reconnect(self) -> None:
         if self._connection.is_retired:
@@ -178,7 +177,7 @@ class LockCall(Notifier):
             return
 
         with _calls.harmless(), _api.explained(self._address):
-            limit = self._request.answer_timeout()
+            limit = answer_timeout(self._retry)
             status = yield from _api.start(self._connection, "Status", {"local": True}, limit).result()
         if not asked <= status.clock_ns / 1e9 <= _lock.now():
             raise Refused(

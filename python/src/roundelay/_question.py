@@ -5,6 +5,7 @@ from collections.abc import Callable, Hashable, Mapping
 from . import _api, _calls
 from ._calls import Deadline
 from ._io.steps import Steps, T
+from ._retry import Failure, Policy, Retry
 from ._status import SETTLE_TIMEOUT
 from ._turns import Turn
 
@@ -17,7 +18,10 @@ class Question:
         self.deadline = Deadline(timeout)
 
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
-        return _calls.read(self.address, method, self.deadline.after_loss().limit(), fields)
+        """Makes one call of an attempt. An agent that returns its status has not accepted the question."""
+        limit = self.deadline.after_loss().limit()
+        on_accepted = None if method == "Status" else self._retry.note_accepted
+        return _calls.read(self.address, method, limit, fields, on_accepted)
 
     def repeat(self, kind: Hashable, attempt: Callable[[], Steps[T]], under_lock: bool = False) -> Steps[T]:
         """Waits for a turn, and repeats an attempt that raises `Unavailable`, or that finds no agent.
@@ -27,16 +31,19 @@ class Question:
         """
         with Turn(self.address, kind, self.deadline) as turn:
             was_queued = yield from turn.wait()
-            if self.deadline.timeout is not None:
-                return (yield from _calls.repeat(attempt, self.deadline))
-
-            patience = _calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT
-            # Without a group, the questions of a queue must not each wait for it again, in turn.
-            left = max(patience - turn.stalled_for(), 0)
-            if was_queued:
-                return (yield from _calls.repeat(attempt, Deadline(left), Deadline(_calls.RESTART_MAX)))
-
             # The agent has to run at the start. But a lock outlives a restart of its agent.
-            if not under_lock:
+            survives_restart = was_queued or under_lock
+
+            # Without a group, the questions of a queue must not each wait for it again, in turn.
+            settling = (_calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT) - turn.stalled_for()
+            policy = Policy(
+                at_first=Failure.ANY,
+                later=Failure.ANY,
+                patience=None if survives_restart else SETTLE_TIMEOUT,
+                settling=max(settling, 0),
+            )
+
+            if self.deadline.timeout is None and not survives_restart:
                 yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
-            return (yield from _calls.repeat(attempt, Deadline(left)))
+            self._retry = Retry(policy, self.deadline)
+            return (yield from self._retry.run(attempt))

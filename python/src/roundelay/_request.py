@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from . import _calls
 from ._arguments import check_count, check_seconds, check_texts
 from ._calls import Deadline
+from ._retry import Retry
 
 #: The limits of a time to live and of the period of a job, in seconds.
 TTL_MIN = 2
@@ -85,10 +86,6 @@ class LockRequest:
             limit = min(limit, options.every * JOB_WAIT)
         self.deadline = Deadline(limit)
 
-    def answer_timeout(self) -> float:
-        """Returns the seconds for the agent to show that it runs. Even a try needs some."""
-        return max(self.deadline.after_loss().left() or 0, _calls.MARGIN)
-
     def fields(self) -> dict[str, object]:
         """Returns the request for the next attempt."""
         options = self._options
@@ -129,6 +126,11 @@ class LockRequest:
             "name": options.job,
             "attempts": options.attempts,
         }
+
+
+def answer_timeout(retry: Retry) -> float:
+    """Returns the seconds for the agent to show that it runs. Even a try needs some."""
+    return max(retry.limit() or 0, _calls.MARGIN)
 
 
 def _check_range(name: str, seconds: float | None, shortest: int) -> None:

@@ -12,12 +12,13 @@ from typing import Literal, TypeAlias
 
 from . import _advice, _api, _calls, _lock
 from ._arguments import check_count, check_texts
-from ._calls import Deadline, Frozen
+from ._calls import Deadline
 from ._errors import Error, LockLost, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
 from ._held import Exchange, Expiry, is_under_lock
 from ._io.call import CallError, Code
 from ._io.steps import Steps
 from ._messages import Receipt, encode
+from ._retry import Failure, Final, Policy, Retry
 from ._turns import Ticket, Turn
 
 Fields = Mapping[str, object]
@@ -31,10 +32,6 @@ STATUS_AGE_MAX = 1.0
 _statuses: dict[str, tuple[float, _api.Proto]] = {}
 
 _log = logging.getLogger("roundelay")
-
-
-class _Undecidable(OutcomeUnknown):
-    """The agent cannot tell whether an earlier attempt has taken effect."""
 
 
 class _NegativeTimeout(NotSent, ValueError):
@@ -108,7 +105,7 @@ class _Write:
         self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
         self._address = _api.address_of(options.agent)
         self._has_timeout = options.timeout is not None
-        self._waits_at_first = self._has_timeout
+        self._waits_at_first = False
         self._deadline = Deadline(options.timeout)
         #: Describes the first attempt, if an agent could recognize it.
         self._attempt: Fields | None = None
@@ -119,7 +116,12 @@ class _Write:
         with Turn(self._address, self._kind(), self._deadline) as turn:
             if (yield from turn.wait()):
                 self._note_queued()
-            return (yield from self._deliver())
+
+            # The agent has to run at the start, but may be about to restart.
+            at_first = Failure.ANY if self._waits_at_first else Failure.REFUSED | Failure.UNKNOWN
+            self._retry = Retry(Policy(at_first=at_first, later=Failure.ANY), self._deadline)
+            answer = yield from self._retry.run(self._try)
+            return self._receipt(answer, is_first=self._retry.doubt is None)
 
     def _kind(self) -> Hashable:
         """Tells apart the writes that wait for different machines."""
@@ -129,29 +131,23 @@ class _Write:
         # The agent had to run when the call began. It may be restarting by now.
         self._waits_at_first = True
 
-    def _deliver(self) -> Steps[Receipt]:
+    def _try(self) -> Steps[_api.Proto]:
+        doubt = self._retry.doubt
         try:
-            return (yield from self._offer())
-        except OutcomeUnknown as doubt:
+            return (yield from self._repeat(doubt) if doubt else self._offer())
+        except (OutcomeUnknown, Unavailable) as error:
+            # The next attempt may reach another run of the agent.
             _statuses.pop(self._address, None)
-            if self._attempt is None or isinstance(doubt, NotSent | Frozen):
-                raise
-            return self._receipt((yield from self._settle(doubt)), is_first=False)
+            if self._attempt is None and not isinstance(error, NotSent | Unavailable):
+                raise Final(error) from None
+            raise
 
-    def _offer(self) -> Steps[Receipt]:
-        """Repeats the first attempt for as long as it certainly has no effect."""
-        if not self._waits_at_first:
-            # The agent has to run at the start, but may be about to restart.
-            with suppress(Unavailable):
-                return (yield from self._first_attempt())
-
-        return (yield from _calls.repeat(self._first_attempt, self._deadline.after_loss()))
-
-    def _first_attempt(self) -> Steps[Receipt]:
+    def _offer(self) -> Steps[_api.Proto]:
+        """Sends a message that has certainly had no effect so far."""
         # A write that finds a recent status must not overtake one that is still asking for it.
         with Ticket((self._address, "order of writes"), limit=1) as ticket:
             status = yield from self._recent_status()
-            yield from ticket.until(ticket.is_admitted, self._deadline.after_loss().limit())
+            yield from ticket.until(ticket.is_admitted, self._retry.limit())
 
         has_ids = status.HasField("features")
         if not has_ids and (self._is_named or self._method == "Retain"):
@@ -163,33 +159,20 @@ class _Write:
         )
         self._position = status.position
 
+        return (yield from self._ask({"is_new": not self._is_named}))
+
+    def _repeat(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
+        """Sends a message again, which the agent recognizes if an earlier attempt has taken effect."""
         try:
-            answer = yield from self._ask({"is_new": not self._is_named})
-        except (NotSent, Unavailable):
-            # The next attempt may reach another run of the agent.
-            _statuses.pop(self._address, None)
+            status = yield from _calls.probe(self._address, self._retry.limit())
+            if not status.HasField("features"):
+                raise Final(doubt)
+            return (yield from self._ask({"repetition": self._attempt}))
+        except (OutcomeUnknown, Unavailable):
             raise
-        return self._receipt(answer, is_first=True)
-
-    def _settle(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
-        """Repeats the message until an agent answers. Otherwise raises the error of the first attempt."""
-        deadline = self._deadline.after_loss()
-
-        while deadline.allows_retry():
-            yield _calls.RETRY
-            try:
-                status = yield from _calls.probe(self._address, deadline.left())
-                if not status.HasField("features"):
-                    break
-                return (yield from self._ask({"repetition": self._attempt}))
-            except _Undecidable as error:
-                raise OutcomeUnknown(*error.args) from None
-            except (OutcomeUnknown, Unavailable):
-                continue
-            except Error as error:
-                # Only this attempt was refused.
-                raise doubt from error
-        raise doubt
+        except Error as error:
+            # Only this attempt was refused.
+            raise Final(doubt) from error
 
     def _recent_status(self) -> Steps[_api.Proto]:
         now = time.monotonic()
@@ -197,7 +180,7 @@ class _Write:
         if known and now - known[0] < STATUS_AGE_MAX:
             return known[1]
 
-        status = yield from _calls.probe(self._address, self._deadline.after_loss().limit())
+        status = yield from _calls.probe(self._address, self._retry.limit())
         if status.HasField("features"):
             _statuses[self._address] = (now, status)
         return status
@@ -217,7 +200,9 @@ class _Write:
 
     def _call(self, request: Fields) -> Steps[_api.Proto]:
         limit = self._deadline.limit() if self._audience is None else self._deadline.with_margin()
-        return _calls.ask(self._address, self._method, request, limit, _explained, self._advice())
+        return _calls.ask(
+            self._address, self._method, request, limit, _explained, self._advice(), self._retry.note_accepted
+        )
 
     def _advice(self) -> _calls.Advice | None:
         if self._method == "Send":
@@ -256,7 +241,7 @@ class _Change(_Write):
         self._is_confirmed_late = False
         self._is_under_lock = is_under_lock()
         # A lock outlives a restart of its agent.
-        self._waits_at_first |= self._is_under_lock
+        self._waits_at_first = self._is_under_lock
 
     def steps(self) -> Steps[Receipt]:
         receipt = yield from super().steps()
@@ -315,8 +300,9 @@ def _explained(address: str) -> Iterator[None]:
         try:
             yield
         except CallError as failed:
+            # The agent cannot tell whether an earlier attempt has taken effect.
             if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
-                raise _Undecidable(failed.details) from None
+                raise Final(OutcomeUnknown(failed.details)) from None
             # After `Refused`, a program may repeat its write, which would then be under no lock.
             if failed.code == Code.ABORTED and _api.is_refusal(failed):
                 raise LockLost(failed.details) from None

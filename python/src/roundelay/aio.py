@@ -131,7 +131,7 @@ async def renew(
 async def release(
     name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> None:
-    """Releases the detached hold with this id. Raises `NotHeld` if it has already ended."""
+    """Releases the detached hold with this id. Raises `NotHeld` if it had ended before this call."""
     await _run(_holds.release(name, hold, timeout, agent))
 
 
@@ -260,7 +260,7 @@ def deliveries(
     agent: _api.Address | None = None,
 ) -> "Stream[Message]":
     """Returns the ordered messages from `start` on, or new ones. A gap raises `MessagesMissed`."""
-    return _stream(Feed(Order(start, once), naming(name, state_dir), timeout, agent))
+    return _stream(Feed(Order(start, once, timeout), naming(name, state_dir), timeout, agent))
 
 
 class Stream(AsyncIterator[T]):

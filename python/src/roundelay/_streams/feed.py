@@ -46,7 +46,10 @@ class Feed(Generic[T]):
         self._process = os.getpid()
 
         waits_at_first = self.is_named if timeout is None else timeout > 0
-        self._link = Link(_api.address_of(agent), self.is_named, waits_at_first)
+        inbox = self.inbox
+        self._link = Link(
+            _api.address_of(agent), self.is_named, lambda: waits_at_first and not inbox.is_open()
+        )
         self.worker = runners.worker("streams")
         self._task = self.worker.submit(self._run())
 

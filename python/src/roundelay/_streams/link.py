@@ -16,7 +16,8 @@ _log = logging.getLogger("roundelay")
 
 
 class Link:
-    def __init__(self, address: str, is_named: bool, waits_at_first: bool) -> None:
+    def __init__(self, address: str, is_named: bool, is_awaited: Condition) -> None:
+        """While `is_awaited` holds, the stream waits for its agent without a limit of its own."""
         self.address = address
         #: Whether the next error ends the stream.
         self.is_final = False
@@ -24,7 +25,8 @@ class Link:
         #: Why the agent is away, until it is back.
         self.outage: Error | None = None
         self._patience = math.inf if is_named else RESTART_MAX
-        self._give_up_at = math.inf if waits_at_first else -math.inf
+        self._is_awaited = is_awaited
+        self._give_up_at = -math.inf
         self._was_connected = False
         self._stream: Call | None = None
 
@@ -101,7 +103,7 @@ class Link:
 
         if is_new and self._was_connected:
             self._give_up_at = time.monotonic() + self._patience
-        if self.is_final or time.monotonic() >= self._give_up_at:
+        if self.is_final or (time.monotonic() >= self._give_up_at and not self._is_awaited()):
             raise error from None
 
         if is_new:

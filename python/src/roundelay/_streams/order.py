@@ -4,7 +4,7 @@ import logging
 import time
 
 from .. import _api
-from .._arguments import check_count
+from .._arguments import check_count, check_seconds
 from .._calls import RESTART_MAX, RETRY, Deadline
 from .._errors import MessagesMissed, NoAgent, Refused, Unavailable
 from .._io.call import CallError, Code
@@ -35,12 +35,15 @@ _log = logging.getLogger("roundelay")
 class Order:
     subject = "deliveries"
 
-    def __init__(self, start: int | None, once: bool) -> None:
+    def __init__(self, start: int | None, once: bool, timeout: float | None) -> None:
         if isinstance(start, int) and start < 1:
             raise ValueError(f"start is {start}, but positions begin at 1; use None for new messages only")
         check_count("start", start, bits=64)
+        check_seconds("timeout", timeout)
 
         self._once = once
+        #: The last second of the timeout is for reading the messages that the agent has by then.
+        self._search = Deadline(max((timeout or 0) - 1, 0))
         #: The position at which a stream with `once` ends.
         self._end: int | None = None
         self._start = start or (1 if once else None)
@@ -130,7 +133,7 @@ class Order:
         """Decides whether a new stream may begin at an agent that is still looking for its group."""
         if not self._once:
             return True
-        if settling.left():
+        if settling.left() or self._search.allows_retry():
             return False
         if status.position < (self._reader.next or 1):
             raise Unavailable(f"the agent at {link.address} {doubt_of(status) or Doubt.OUTSIDE}")
