@@ -82,6 +82,47 @@ def test_queued_call_ends_without_being_sent(fake: FakeAgent, gate: Gate) -> Non
     assert sorted(request.payload for request in gate.requests) == [b"a", b"b", b"c"]
 
 
+def test_queue_limits_the_bytes_under_way(
+    fake: FakeAgent, gate: Gate, started: list[tuple[str, dict[str, object]]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def sizes_sent() -> list[int]:
+        # The queue has admitted all that it can once a later call has ended.
+        await aio.get("rows")
+        await aio.get("rows")
+        return [len(fields["payload"]) for method, fields in started if method == "Send"]
+
+    async def main() -> None:
+        calls = [asyncio.create_task(aio.send(bytes(size))) for size in (60_000, 50_000, 10_000, 200_000)]
+        await gate.holds(1)
+        assert await sizes_sent() == [60_000]
+
+        calls[1].cancel()
+        await gate.holds(2)
+        assert await sizes_sent() == [60_000, 10_000]
+
+        gate.open.set()
+        await begin(calls)
+        assert await sizes_sent() == [60_000, 10_000, 200_000]
+
+    fake.methods["Send"] = gate
+    monkeypatch.setattr(_turns, "BYTES_MAX", 100_000)
+    asyncio.run(main())
+
+
+def test_messages_are_published_while_earlier_ones_wait_for_other_machines(
+    fake: FakeAgent, gate: Gate, started: list[tuple[str, dict[str, object]]]
+) -> None:
+    async def main() -> None:
+        calls = begin(aio.publish("rows", str(row), wait="all", timeout=600) for row in range(10))
+        await gate.holds(10)
+        gate.open.set()
+        await calls
+
+    fake.methods["Publish"] = gate
+    asyncio.run(main())
+    assert [int(fields["payload"]) for method, fields in started if method == "Publish"] == list(range(10))
+
+
 @pytest.mark.parametrize(
     ("method", "waiting", "prompt"),
     [

@@ -18,6 +18,10 @@ from ._io.steps import Notifier, Steps
 
 #: The most calls of one kind that a loop has under way at one agent.
 UNDER_WAY_MAX = 128
+#: The most bytes of those calls, which the agent keeps in memory. A single call may be larger.
+BYTES_MAX = 64 << 20
+#: Each call counts as at least this many bytes, which also limits the calls that have stepped aside.
+BYTES_MIN = 8 << 10
 #: A call leaves the queue when only this share of its timeout is left, but no sooner than these seconds.
 RESERVE_SHARE = 1 / 4
 RESERVE_MAX = 1.0
@@ -26,19 +30,24 @@ RESERVE_MAX = 1.0
 @dataclass
 class _Queue:
     admitted: set["Ticket"] = field(default_factory=set)
+    #: The admitted tickets that have not stepped aside.
+    counted: set["Ticket"] = field(default_factory=set)
+    #: The bytes of all admitted tickets.
+    size: int = 0
     waiting: OrderedDict["Ticket", None] = field(default_factory=OrderedDict)
     #: The time at which the last call has succeeded.
     served_at: float = -math.inf
 
 
 class Ticket(Notifier):
-    """A place in a queue during a `with` block. The queue admits its first `limit` tickets."""
+    """A place in a queue during a `with` block. The queue admits up to `limit` tickets, in order."""
 
-    def __init__(self, name: Hashable, limit: int) -> None:
+    def __init__(self, name: Hashable, limit: int, size: int = 0) -> None:
         super().__init__()
         self._queues: dict[Hashable, _Queue] = loop.current().queues
         self._name = name
         self._limit = limit
+        self._size = size
 
     def __enter__(self) -> Self:
         self._queue = self._queues.get(self._name) or self._queues.setdefault(self._name, _Queue())
@@ -52,30 +61,44 @@ class Ticket(Notifier):
     def is_admitted(self) -> bool:
         return self in self._queue.admitted
 
+    def step_aside(self) -> None:
+        """Lets another ticket in. From now on, only the bytes of this one count."""
+        self._queue.counted.discard(self)
+        self._admit()
+
     def leave(self) -> None:
         """Gives up the place, which may happen before the end of the block."""
-        self._queue.waiting.pop(self, None)
-        if not self.is_admitted():
-            return
+        queue = self._queue
+        was_admitted = self.is_admitted()
+        queue.waiting.pop(self, None)
+        if was_admitted:
+            queue.admitted.remove(self)
+            queue.size -= self._size
 
-        self._queue.admitted.remove(self)
-        self._admit()
-        if not self._queue.admitted:
+        # A large ticket that was waiting may have held up smaller ones.
+        self.step_aside()
+        if was_admitted and not queue.admitted:
             del self._queues[self._name]
 
     def _admit(self) -> None:
         queue = self._queue
-        if queue.waiting and len(queue.admitted) < self._limit:
-            ticket, _ = queue.waiting.popitem(last=False)
+        while queue.waiting and len(queue.counted) < self._limit:
+            ticket = next(iter(queue.waiting))
+            if queue.admitted and queue.size + ticket._size > BYTES_MAX:
+                return
+
+            del queue.waiting[ticket]
             queue.admitted.add(ticket)
+            queue.counted.add(ticket)
+            queue.size += ticket._size
             ticket.notify()
 
 
 class Turn(Ticket):
     """The ticket of a call. It covers all attempts, so the queue stands still while the agent restarts."""
 
-    def __init__(self, address: str, kind: Hashable, deadline: Deadline) -> None:
-        super().__init__((address, kind), UNDER_WAY_MAX)
+    def __init__(self, address: str, kind: Hashable, deadline: Deadline, size: int = 0) -> None:
+        super().__init__((address, kind), UNDER_WAY_MAX, max(size, BYTES_MIN))
         self._address = address
         self._deadline = deadline
         self._began = time.monotonic()
@@ -121,5 +144,5 @@ class Turn(Ticket):
         for turn in list(self._queue.waiting):
             if isinstance(turn, Turn) and turn._deadline.timeout is None:
                 turn._outage = outage
-                turn.leave()
+                del self._queue.waiting[turn]
                 turn.notify()

@@ -100,6 +100,8 @@ class _Write:
 
         self._method = method
         self._fields = fields
+        payload = fields.get("payload")
+        self._size = len(payload) if isinstance(payload, bytes) else 0
         self._audience = options.wait
         self._is_named = options.id is not None
         self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
@@ -113,8 +115,8 @@ class _Write:
         self._position = 0
 
     def steps(self) -> Steps[Receipt]:
-        with Turn(self._address, self._kind(), self._deadline) as turn:
-            if (yield from turn.wait()):
+        with Turn(self._address, self._kind(), self._deadline, self._size) as self._turn:
+            if (yield from self._turn.wait()):
                 self._note_queued()
 
             # The agent has to run at the start, but may be about to restart.
@@ -199,7 +201,13 @@ class _Write:
         return message
 
     def _call(self, request: Fields) -> Steps[_api.Proto]:
-        limit = self._deadline.limit() if self._audience is None else self._deadline.with_margin()
+        limit = self._deadline.limit()
+        if self._audience is not None:
+            limit = self._deadline.with_margin()
+            # The agent publishes the message at once. A slow machine delays only the answer, and must not
+            # keep the next messages from the other machines.
+            self._turn.step_aside()
+
         return _calls.ask(
             self._address, self._method, request, limit, _explained, self._advice(), self._retry.note_accepted
         )
