@@ -25,7 +25,7 @@ Fields = Mapping[str, object]
 #: A number of nodes, including the local one, or all that are alive.
 Audience: TypeAlias = int | Literal["all"]
 
-#: Seconds for which messages without a timeout share one status, so that each of them takes only one call.
+#: Seconds for which messages share one status, so that each of them takes only one call.
 STATUS_AGE_MAX = 1.0
 
 #: The last status of each agent, and the time at which it was requested.
@@ -106,7 +106,8 @@ class _Write:
         self._is_named = options.id is not None
         self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
         self._address = _api.address_of(options.agent)
-        self._has_timeout = options.timeout is not None
+        #: With a timeout or an id, a message needs a status from after the start of its call.
+        self._status_since = time.monotonic() if self._is_named or options.timeout is not None else -math.inf
         self._waits_at_first = False
         self._deadline = Deadline(options.timeout)
         #: Describes the first attempt, if an agent could recognize it.
@@ -178,8 +179,8 @@ class _Write:
 
     def _recent_status(self) -> Steps[_api.Proto]:
         now = time.monotonic()
-        known = None if self._has_timeout or self._is_named else _statuses.get(self._address)
-        if known and now - known[0] < STATUS_AGE_MAX:
+        known = _statuses.get(self._address)
+        if known and known[0] > max(self._status_since, now - STATUS_AGE_MAX):
             return known[1]
 
         status = yield from _calls.probe(self._address, self._retry.limit())
