@@ -3,6 +3,7 @@
 import asyncio
 import queue
 import re
+import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -12,8 +13,9 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import roundelay
-from processes import PROGRAM, Agent, Process, group
-from roundelay import aio
+from fakes import FakeAgent
+from processes import PROGRAM, Agent, Machine, Process, group
+from roundelay import _api, _lock, _session, aio
 
 
 @pytest.fixture
@@ -70,6 +72,50 @@ def test_grace_moves_the_loss_forward() -> None:
         assert lock._grace == 30
     with pytest.raises(roundelay.Refused, match="grace"), roundelay.lock("slow", grace=30, ttl=10):
         pass
+
+
+@pytest.mark.parametrize("local", ["observer"], indirect=True)
+def test_agent_that_stops_waits_for_a_block_that_has_begun_to_stop(
+    local: Machine, remote: str, topic: str
+) -> None:
+    with roundelay.lock(topic, grace=30) as lock:
+        lock.begin_stop()
+        local.agent.terminate()
+        # Without the report, an observer would exit after half a second.
+        time.sleep(1)
+        roundelay.set(topic, "saved", timeout=10)
+
+    local.agent.wait()
+    with roundelay.lock(topic, timeout=10, agent=remote):
+        assert roundelay.get(topic, agent=remote).text == "saved"
+
+
+def test_signal_handler_may_begin_the_stop(fake: FakeAgent, monkeypatch: pytest.MonkeyPatch) -> None:
+    def grant(*_: object) -> Iterator[object]:
+        yield {"granted": {"ticket": 7, "deadline_ns": int((_lock.now() + 3600) * 1e9)}}
+        is_released.wait(60)
+
+    def report(request: _api.Proto, _context: object) -> object:
+        reports.put(request.ticket)
+        raise NotImplementedError
+
+    reports = queue.Queue()
+    is_released = threading.Event()
+    fake.methods |= {"Lock": grant, "ReportStopping": report, "Unlock": lambda *_: is_released.set() or {}}
+    monkeypatch.setattr(_session, "CHECK_INTERVAL", 3600)
+
+    with ExitStack() as stack:
+        previous = signal.signal(signal.SIGUSR1, lambda *_: lock.begin_stop())
+        stack.callback(signal.signal, signal.SIGUSR1, previous)
+
+        with roundelay.lock("a") as lock:
+            for _ in range(2):
+                signal.raise_signal(signal.SIGUSR1)
+                assert reports.get(timeout=60) == 7
+            assert lock.held
+
+        signal.raise_signal(signal.SIGUSR1)
+    assert reports.empty()
 
 
 def test_draining_agent_grants_nested_locks(agent: Agent) -> None:

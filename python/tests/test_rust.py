@@ -141,7 +141,7 @@ def test_both_have_the_same_results(result: str) -> None:
 
 
 def test_both_describe_a_grant_alike() -> None:
-    rust = set(rust_methods("Guard")) - {"check", "lost", "release", "finish"}
+    rust = set(rust_methods("Guard")) - {"begin_stop", "check", "lost", "release", "finish"}
     assert rust == public_fields(roundelay.Lock) - {"name"}
 
 

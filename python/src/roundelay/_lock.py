@@ -14,6 +14,9 @@ GRACE = 1 / 5
 #: Seconds to read the renewals that have arrived while this process was paused.
 CATCH_UP = 0.05
 
+#: Wakes the task that watches each lock. The lock itself has only plain fields, so that it can be copied.
+watchers: dict["Lock", Notifier] = {}
+
 
 def now() -> float:
     """Reads the clock of the agent's deadlines."""
@@ -49,6 +52,8 @@ class Lock:
         #: The reasons for a loss, and None for the end of the work. Only the first counts, so threads and
         #: signal handlers need no mutex.
         self._endings: list[str | None] = []
+        #: Whether the agent has yet to learn of a call of `begin_stop`.
+        self._is_stop_due = False
 
     def __repr__(self) -> str:
         return f"Lock({self.name!r}, fence={self.fence})"
@@ -66,6 +71,19 @@ class Lock:
         """Raises `LockLost` unless the lock is held."""
         if not self.held:
             raise self._error() or LockLost(f"the lock {self.name} was released")
+
+    def begin_stop(self) -> None:
+        """Tells the agent that the work has begun to stop, as after SIGTERM.
+
+        If the agent stops, too, it waits for the end of the block: for `grace`, or at least two seconds.
+        The lock stays held. This method never blocks or raises, and a signal handler may call it.
+        """
+        self._is_stop_due = True
+        if watcher := watchers.get(self):
+            watcher.notify()
+
+    def _can_report_stop(self) -> bool:
+        return self._is_stop_due and self._ticket is not None
 
     def _time_left(self) -> float:
         return self._deadline - self._grace - now()

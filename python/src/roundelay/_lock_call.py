@@ -95,6 +95,11 @@ class LockCall(Notifier):
     def is_resumable(self) -> bool:
         return bool(self._hold) and not self._is_over
 
+    def report_stop(self, lock: Lock) -> None:
+        """Ignores the answer. An agent without this call leaves the lock to expire, at worst."""
+        lock._is_stop_due = False
+        _api.start(self._connection, "ReportStopping", {"ticket": lock._ticket})
+
     def unlock(self, lock: Lock, exit_code: int | None) -> Steps[bool]:
         """Tries to release the lock. Returns False if that needs a resumed call."""
         if lock._ticket is None:

@@ -202,12 +202,21 @@ class Session(Notifier):
 
     def _watch(self, lock: Lock) -> Steps[None]:
         """Watches the clock until the lock ends, because an agent that hangs cannot report the loss."""
-        while not (
-            yield from self._call.until(lambda: lock._endings, min(lock._time_left(), CHECK_INTERVAL))
-        ):
-            if lock._is_overdue():
-                yield _lock.CATCH_UP
-                lock._check_deadline()
+
+        def has_news() -> bool:
+            return bool(lock._endings) or lock._can_report_stop()
+
+        _lock.watchers[lock] = self._call
+        try:
+            while not lock._endings:
+                yield from self._call.until(has_news, min(lock._time_left(), CHECK_INTERVAL))
+                if lock._can_report_stop():
+                    self._call.report_stop(lock)
+                if lock._is_overdue():
+                    yield _lock.CATCH_UP
+                    lock._check_deadline()
+        finally:
+            del _lock.watchers[lock]
 
         yield from self._call.until(lambda: self._on_lost)
         if self._on_lost and (loss := lock._error()):
