@@ -186,6 +186,24 @@ def test_name_is_resolved_within_the_timeout(fake: FakeAgent, monkeypatch: pytes
         assert roundelay.send("a", agent=f"localhost:{port}") == 7
 
 
+@pytest.mark.parametrize(("is_remote", "advice"), [(True, "requires the key"), (False, "start one")])
+def test_agent_of_another_machine_needs_a_key(
+    is_remote: bool, advice: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def turn_away() -> None:
+        with listener.accept()[0] as accepted:
+            accepted.recv(1)
+
+    if is_remote:
+        judge = sockets.is_remote
+        monkeypatch.setattr(sockets, "is_remote", lambda _: judge((socket.AF_INET, ("192.0.2.1", 7464))))
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=turn_away).start()
+        with pytest.raises(roundelay.NotSent, match=advice):
+            roundelay.send("a", agent=f"127.0.0.1:{listener.getsockname()[1]}")
+
+
 def test_failure_of_the_resolver_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def look_up(*_: object) -> None:
         raise OSError(errno.EMFILE, "Too many open files")

@@ -116,6 +116,11 @@ def explain(failed: CallError, address: str) -> Error:
             f"permission denied for the socket {address}; run this program as a user who may write to it "
             "and enter its directory, or change --socket-mode of the agent"
         )
+    if failed.is_turned_away:
+        return NotSent(
+            f"an agent on another machine ({address}) requires the key of its group, which this client "
+            "cannot use; use the agent of this machine, or in a container the socket of the host's agent"
+        )
 
     return (NoAgent if failed.may_have_arrived else NotSent)(
         f"no connection to an agent at {address}; start one with `roundelay agent --name NAME`, "

@@ -54,6 +54,8 @@ class CallError(Exception):
     may_have_arrived: bool = True
     #: The error of the system that has ended the connection.
     errno: int | None = None
+    #: Whether another machine has accepted the connection, and has ended it without speaking HTTP/2.
+    is_turned_away: bool = False
 
 
 class Call(Notifier):

@@ -34,6 +34,8 @@ class Connection:
         self._wake_loop = wake_loop
         #: The targets that are left to try. None until the address is resolved.
         self._targets: list[sockets.Target] | OSError | None = None
+        #: The target that has accepted the connection.
+        self._peer: sockets.Target | None = None
 
         #: The calls that wait for a stream, those that have one, and those with an incomplete request.
         self._queued: deque[Call] = deque()
@@ -86,8 +88,9 @@ class Connection:
             self.socket.disconnect()
             self.socket = None
 
+        is_turned_away = not self._is_established and self._peer is not None and sockets.is_remote(self._peer)
         for call in [*self._open.values(), *self._queued]:
-            self.end(call, CallError(Code.UNAVAILABLE, reason, {}, bool(call.stream), errno))
+            self.end(call, CallError(Code.UNAVAILABLE, reason, {}, bool(call.stream), errno, is_turned_away))
 
     # The loop calls these two methods.
 
@@ -103,6 +106,7 @@ class Connection:
                 if not self.output:
                     return
                 del self.output[: self.socket.send(self.output, sockets.NO_SIGNAL)]
+                self._peer = self._target
             except OSError as error:
                 # The last answers of an agent may still be unread. `read` reports the failure after them.
                 if self.socket and (
@@ -142,7 +146,8 @@ class Connection:
         if isinstance(targets, OSError):
             raise targets
 
-        return sockets.connect(targets.pop(0))
+        self._target = targets.pop(0)
+        return sockets.connect(self._target)
 
     def _on_error(self, error: OSError) -> None:
         # An error without a number, such as TimeoutError, comes from a signal handler.

@@ -3,6 +3,7 @@
 # gevent replaces the contents of `socket` with objects that belong to one thread.
 import _socket
 import errno
+import ipaddress
 import os
 import socket
 import sys
@@ -61,6 +62,16 @@ def connect(target: Target) -> Socket:
     if (code := created.connect_ex(address)) not in (0, errno.EINPROGRESS):
         raise OSError(code, os.strerror(code))
     return created
+
+
+def is_remote(target: Target) -> bool:
+    """Whether an agent takes a client at this target for one on another machine."""
+    family, address = target
+    if family == socket.AF_UNIX:
+        return False
+
+    host = ipaddress.ip_address(address[0].removeprefix("::ffff:") if "." in address[0] else address[0])
+    return not (host.is_loopback or host.is_unspecified)
 
 
 def resolve(address: str, on_result: Callable[[list[Target] | OSError], object]) -> None:
