@@ -3,18 +3,20 @@
 import inspect
 import math
 import socket
-import threading
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 
+import grpc
 import pytest
 
 import roundelay
 from fakes import FakeAgent
-from processes import wait_until
-from roundelay import _api, _calls
+from processes import PROGRAM, wait_until
+from roundelay import _api, _calls, _waits
+from roundelay._io import runners
 
 CALLS = [name for name in (*roundelay.__all__, "set") if inspect.isfunction(getattr(roundelay, name))]
 #: These options take anything for true or false, or are used only later.
@@ -33,6 +35,11 @@ def _silent(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         monkeypatch.setenv("ROUNDELAY_AGENT", f"127.0.0.1:{listener.getsockname()[1]}")
         yield
+
+
+def hang(_request: _api.Proto, context: grpc.ServicerContext) -> object:
+    wait_until(lambda: not context.is_active())
+    return {}
 
 
 def call(function: str, /, **options: object) -> object:
@@ -67,25 +74,80 @@ def test_deadline_that_has_passed_sends_nothing(function: str) -> None:
         call(function, timeout=-0.5)
 
 
-def test_timeout_names_the_silent_member(fake: FakeAgent, monkeypatch: pytest.MonkeyPatch) -> None:
-    def hang(*_: object) -> object:
-        has_ended.wait(60)
-        return {}
+MISSING = [{"name": "web3", "member": True}]
+NO_ANSWER = "the agent has no answer from web3; `roundelay doctor` shows why"
 
-    has_ended = threading.Event()
-    missing = [{"name": "web3", "member": True}]
-    fake.methods["Status"] = lambda *call: fake.status(*call) | {"missing": missing}
-    fake.methods |= {"Values": hang, "Send": hang}
-    monkeypatch.setattr(_calls, "CAUSE_TIMEOUT", 60)
-    monkeypatch.setenv("ROUNDELAY_LOCK", "a")
 
-    try:
-        with pytest.raises(roundelay.Unavailable, match="no answer from web3"):
-            roundelay.get("config", timeout=3)
-        with pytest.raises(roundelay.OutcomeUnknown, match="no answer from web3"):
-            roundelay.send("text", timeout=3)
-    finally:
-        has_ended.set()
+@pytest.mark.parametrize(
+    ("function", "status", "cause"),
+    [
+        ("get", {"awaited_members": ["web3"]}, NO_ANSWER),
+        ("send", {"missing": MISSING}, NO_ANSWER),
+        ("release", {"awaited_members": ["web3"]}, NO_ANSWER),
+        ("jobs", {"through": "web3"}, NO_ANSWER),
+        ("lock", {"through": "web3"}, NO_ANSWER),
+        ("deliveries", {"through": "web3"}, NO_ANSWER),
+        ("set", {}, _waits.SLOW_MEMBER),
+        ("publish", {}, _waits.UNCONFIRMED),
+    ],
+)
+def test_timeout_names_whom_the_call_has_waited_for(
+    function: str, status: dict[str, object], cause: str, fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def answer(request: _api.Proto, context: grpc.ServicerContext) -> object:
+        # The member of an observer is frozen.
+        if "through" in status and not request.local:
+            hang(request, context)
+        return fake.status(request, context) | status
+
+    fake.methods = dict.fromkeys(("Values", "Send", "Release", "Lock", "Retain", "Publish"), hang)
+    fake.methods["Status"] = answer
+    monkeypatch.setenv("ROUNDELAY_LOCK", "outer")
+    monkeypatch.setattr(_calls, "MARGIN", 0.1)
+    monkeypatch.setattr(_waits, "LOCAL_TIMEOUT", 60)
+    monkeypatch.setattr(_waits, "MEMBER_TIMEOUT", 0.01 if "through" in status else 60)
+    monkeypatch.setattr(_waits, "ANSWER_AGE_MAX", 0)
+
+    # On a busy machine, the time may be over before the request has arrived.
+    for timeout in (0.1, 1, 10):
+        with pytest.raises(roundelay.Error) as failed:
+            call(function, timeout=timeout)
+        if cause in str(failed.value):
+            break
+
+    assert str(failed.value).endswith(cause)
+    assert function != "get" or isinstance(failed.value, roundelay.Unavailable)
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        {},
+        {"awaited_members": [f"web{number}" for number in range(10)]},
+        {"quorum": False, "missing": MISSING, "majority": {"needs": "web3"}},
+        {"view": 0, "waiting_for": ["web2", "web3"]},
+        {"view": 0, "unanswered": ["web2:7464"]},
+    ],
+)
+def test_timeout_has_the_words_of_the_command(
+    status: dict[str, object], fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake.methods["Status"] = lambda *call: fake.status(*call) | status
+    fake.methods |= {"Send": hang, "SendStream": hang}
+    for limit in ("LOCAL_TIMEOUT", "MEMBER_TIMEOUT"):
+        monkeypatch.setattr(_waits, limit, 60)
+    monkeypatch.setattr(_waits, "ANSWER_AGE_MAX", 0)
+
+    error = runners.run(_waits.Wait(fake.address, _waits.Awaited.MEMBERS).timed_out())
+    words = str(error).removeprefix("no answer in time")
+
+    # On a busy machine, the command may learn no cause in a short time.
+    for timeout in ("200ms", "2s", "10s"):
+        command = [PROGRAM, "send", "a", "--timeout", timeout]
+        said = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        if words in said:
+            break
+    assert said.endswith(f"no answer within {timeout}{words}\n")
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:7465", "[::1]:7465"])

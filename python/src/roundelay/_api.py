@@ -86,6 +86,15 @@ def stopped(address: str) -> NoAgent:
     return NoAgent(f"the agent at {address} has stopped")
 
 
+def too_late(*details: str | None) -> str:
+    """Returns the message of a timeout."""
+    return "; ".join(["no answer in time", *filter(None, details)])
+
+
+def unresponsive(address: str) -> str:
+    return f"the agent at {address} does not respond"
+
+
 def is_transient(failed: CallError) -> bool:
     """Whether a call has failed only because its agent is stopping, away or starting."""
     return _outcome(failed) is None or failed.code == Code.UNAVAILABLE
@@ -108,9 +117,10 @@ def explain(failed: CallError, address: str) -> Error:
         return OutcomeUnknown(failed.details)
     if failed.code == Code.UNIMPLEMENTED:
         return Refused(f"the agent at {address} runs a version without this call; upgrade it")
+    if is_late and failed.may_have_arrived:
+        return Unanswered(too_late(f"`roundelay doctor` checks the agent at {address} and its group"))
     if is_late:
-        kind = Unanswered if failed.may_have_arrived else NotSent
-        return kind(f"the agent at {address} did not answer in time; run `roundelay doctor`")
+        return NotSent(too_late(unresponsive(address)))
     if address.startswith("/") and failed.errno == errno.EACCES:
         return Refused(
             f"permission denied for the socket {address}; run this program as a user who may write to it "

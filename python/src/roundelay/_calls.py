@@ -6,17 +6,16 @@ A call is a generator of steps, so that the blocking client and the one for asyn
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager
 from typing import ClassVar, TypeAlias
 
 from . import _api
 from ._arguments import SECONDS_MAX, check_seconds
-from ._errors import Error, NoAgent, NotSent, OutcomeUnknown, Unavailable
+from ._errors import NoAgent, NotSent, OutcomeUnknown
 from ._io import loop, runners
 from ._io.call import Call, Code
 from ._io.connection import Connection
 from ._io.steps import Condition, Notifier, Steps
-from ._status import cause_of_wait
 
 #: Returns the reason why a call may wait forever, if there is one.
 Advice: TypeAlias = Callable[[], Steps[str | None]]
@@ -37,10 +36,6 @@ MARGIN = 3.0
 CHECK_INTERVAL = 5.0
 #: Seconds after which a call looks for the reason of its wait.
 ADVICE_AFTER = 2.0
-#: Seconds in which the agent may say why it has not answered a call in time.
-CAUSE_TIMEOUT = 0.25
-#: The calls that need no members, unless they are under a lock.
-LOCAL_METHODS = frozenset({"Status", "Members", "Publish", "Retain", "Values"})
 
 
 class Frozen(NoAgent):
@@ -83,22 +78,20 @@ def probe(address: str, limit: float | None) -> Steps[_api.Proto]:
 
 
 def read(
-    address: str,
-    method: str,
-    limit: float | None,
-    fields: Mapping[str, object] | None = None,
-    on_accepted: Callable[[], object] | None = None,
+    address: str, method: str, limit: float | None, fields: Mapping[str, object] | None = None
 ) -> Steps[_api.Proto]:
     """Asks a question. It changes nothing, so the caller may always repeat it."""
-    with harmless():
-        return (yield from ask(address, method, fields or {}, limit, on_accepted=on_accepted))
+    with harmless(address):
+        return (yield from ask(address, method, fields or {}, limit))
 
 
 @contextmanager
-def harmless() -> Iterator[None]:
+def harmless(address: str) -> Iterator[None]:
     """Marks a call that changes nothing, so that its outcome is never unknown."""
     try:
         yield
+    except _api.Unanswered:
+        raise NotSent(_api.too_late(_api.unresponsive(address))) from None
     except OutcomeUnknown as error:
         raise NotSent(*error.args) from None
 
@@ -126,8 +119,6 @@ def ask(
         if call.stream:
             raise
         raise NotSent(*error.args) from None
-    except _api.Unanswered as error:
-        raise (yield from _explain_delay(error, address, method, fields)) from None
     finally:
         call.cancel()
 
@@ -139,21 +130,6 @@ def was_accepted(call: Call, began: float) -> bool:
     if call.error is None:
         return True
     return call.error.code != Code.DEADLINE_EXCEEDED and time.monotonic() >= began + ACCEPTED_AFTER
-
-
-def _explain_delay(error: Error, address: str, method: str, fields: Mapping[str, object]) -> Steps[Error]:
-    """Returns the error of an unanswered call. It names the members, if a working agent waits for those."""
-    is_exchange = bool(fields.get("under_lock")) and not fields.get("exchanged_by")
-    cause = None
-    if is_exchange or method not in LOCAL_METHODS:
-        with suppress(Error):
-            cause = cause_of_wait((yield from probe(address, CAUSE_TIMEOUT)), is_exchange)
-
-    if cause is None:
-        return OutcomeUnknown(*error.args)
-    # A read changes nothing.
-    kind = Unavailable if method == "Values" else OutcomeUnknown
-    return kind(f"no answer in time: the agent at {address} {cause}")
 
 
 def supervise(
@@ -182,13 +158,9 @@ def supervise(
 
 def _advise(advice: Advice, warn: Callable[[str], object]) -> Steps[None]:
     """Warns once, as soon as there is a reason."""
-    while True:
-        # The call itself reports an agent that is away.
-        with suppress(Error):
-            if warning := (yield from advice()):
-                warn(warning)
-                return
+    while not (warning := (yield from advice())):
         yield CHECK_INTERVAL
+    warn(warning)
 
 
 def _await_while_responsive(answer: Notifier, is_done: Condition, address: str) -> Steps[None]:
@@ -201,7 +173,7 @@ def _await_while_responsive(answer: Notifier, is_done: Condition, address: str) 
         while not monitor.is_frozen(began):
             if (yield from answer.until(is_done, CHECK_INTERVAL)):
                 return
-    raise Frozen(f"the agent at {address} does not respond; check whether it is suspended")
+    raise Frozen(f"{_api.unresponsive(address)}; check whether it is suspended")
 
 
 class _Monitor:

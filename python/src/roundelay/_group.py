@@ -12,9 +12,10 @@ from ._io.runners import warn
 from ._io.steps import Steps
 from ._jobs import Job, Run, to_job, to_run
 from ._question import Question
-from ._retry import Failure, Policy, Retry, write
+from ._retry import Failure, Policy, Retry
 from ._status import Doubt, doubt_of
 from ._turns import Turn
+from ._waits import Awaited, Wait
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
@@ -65,9 +66,9 @@ def set_paused(name: str, paused: bool, timeout: float | None, agent: _api.Addre
 
     with Turn(address, "PauseJob", deadline) as turn:
         repeated = Failure.WITHOUT_EFFECT if (yield from turn.wait()) else Failure.NONE
-        retry = Retry(Policy(at_first=repeated, later=repeated), deadline)
+        retry = Retry(Policy(at_first=repeated, later=repeated), deadline, Wait(address, Awaited.CHANGE))
         try:
-            yield from write(retry, address, "PauseJob", {"name": name, "paused": paused})
+            yield from retry.write("PauseJob", {"name": name, "paused": paused})
         except NoAgent as error:
             # A call that has lost its answer has not waited for the agent, so it must not end the queue.
             if not isinstance(error, NotSent | Frozen):

@@ -14,8 +14,9 @@ from ._errors import LockBroken, NotHeld, OutcomeUnknown, Refused
 from ._io.call import CallError, Code
 from ._io.steps import Steps
 from ._request import LockOptions, LockRequest, answer_timeout
-from ._retry import Failure, Final, Policy, Retry, write
+from ._retry import Failure, Final, Policy, Retry
 from ._session import Caller
+from ._waits import Awaited, Wait
 
 #: The versions of agents that would take a repeated request for a new one.
 WITHOUT_ATTEMPTS = ("0.1.0", "0.1.1", "0.1.2")
@@ -62,18 +63,15 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     caller = Caller(address)
     request = LockRequest(options, caller.is_nested())
     advice = partial(caller.advice_on, options.name)
-    retry = Retry(ACQUIRING, request.deadline)
+    retry = Retry(ACQUIRING, request.deadline, Wait(address, Awaited.CHANGE))
 
     def attempt() -> Steps[_api.Proto]:
         status = yield from _calls.probe(address, answer_timeout(retry))
         if retry.doubt and status.version in WITHOUT_ATTEMPTS:
             raise Final(retry.doubt)
 
-        fields = request.fields()
         limit = request.deadline.with_margin()
-        granted = yield from _calls.ask(
-            address, "Detach", fields, limit, _explained, advice, retry.note_accepted
-        )
+        granted = yield from retry.ask("Detach", request.fields(), limit, _explained, advice)
         _held.forget_exchanges()
         return granted
 
@@ -82,16 +80,16 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
 
 def renew(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[Hold]:
     fields = _hold_request(name, hold)
-    retry = Retry(CHANGING, Deadline(timeout))
-    return _to_hold((yield from write(retry, _api.address_of(agent), "Renew", fields, _explained)))
+    retry = _change(CHANGING, timeout, agent)
+    return _to_hold((yield from retry.write("Renew", fields, _explained)))
 
 
 def release(name: str, hold: str, timeout: float | None, agent: _api.Address | None) -> Steps[None]:
     fields = _hold_request(name, hold)
-    retry = Retry(CHANGING, Deadline(timeout))
+    retry = _change(CHANGING, timeout, agent)
 
     try:
-        yield from write(retry, _api.address_of(agent), "Release", fields, _explained)
+        yield from retry.write("Release", fields, _explained)
     except NotHeld:
         # An earlier attempt may have released the hold.
         if not retry.doubt:
@@ -103,10 +101,14 @@ def break_lock(
 ) -> Steps[list[Holder]]:
     check_texts(name=name, by=by)
     fields = {"lock": name, "by": by or _user()}
-    retry = Retry(BREAKING, Deadline(timeout))
+    retry = _change(BREAKING, timeout, agent)
 
-    answer = yield from write(retry, _api.address_of(agent), "Break", fields, _explained)
+    answer = yield from retry.write("Break", fields, _explained)
     return _to_holders(name, answer)
+
+
+def _change(policy: Policy, timeout: float | None, agent: _api.Address | None) -> Retry:
+    return Retry(policy, Deadline(timeout), Wait(_api.address_of(agent), Awaited.CHANGE))
 
 
 def _hold_request(name: str, hold: str) -> dict[str, object]:

@@ -20,6 +20,7 @@ from ._jobs import NotDue, to_run
 from ._lock import Lock
 from ._request import LockOptions, LockRequest, answer_timeout
 from ._retry import Failure, Final, Policy, Retry
+from ._waits import Awaited, Wait
 
 #: Seconds for the agent to confirm a release.
 RELEASE_TIMEOUT = 2.0
@@ -49,7 +50,8 @@ class LockCall(Notifier):
         self._request = request
         self._address = address
         self._warn = warn
-        self._retry = Retry(POLICY, request.deadline)
+        self.wait = Wait(address, Awaited.CHANGE)
+        self._retry = Retry(POLICY, request.deadline, self.wait)
 
         #: The lock, once it has enough time left to begin the work.
         self.granted: Lock | None = None
@@ -181,7 +183,7 @@ class LockCall(Notifier):
         ):
             return
 
-        with _calls.harmless(), _api.explained(self._address):
+        with _calls.harmless(self._address), _api.explained(self._address):
             limit = answer_timeout(self._retry)
             status = yield from _api.start(self._connection, "Status", {"local": True}, limit).result()
         if not asked <= status.clock_ns / 1e9 <= _lock.now():

@@ -8,6 +8,7 @@ from ._io.steps import Steps, T
 from ._retry import Failure, Policy, Retry
 from ._status import SETTLE_TIMEOUT
 from ._turns import Turn
+from ._waits import Awaited, Wait
 
 
 class Question:
@@ -17,11 +18,13 @@ class Question:
         self.address = _api.address_of(agent)
         self.deadline = Deadline(timeout)
 
+    def probe(self) -> Steps[_api.Proto]:
+        return _calls.probe(self.address, self.deadline.after_loss().limit())
+
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
-        """Makes one call of an attempt. An agent that returns its status has not accepted the question."""
-        limit = self.deadline.after_loss().limit()
-        on_accepted = None if method == "Status" else self._retry.note_accepted
-        return _calls.read(self.address, method, limit, fields, on_accepted)
+        """Makes one call of an attempt."""
+        with _calls.harmless(self.address):
+            return (yield from self._retry.ask(method, fields or {}, self.deadline.after_loss().limit()))
 
     def repeat(self, kind: Hashable, attempt: Callable[[], Steps[T]], under_lock: bool = False) -> Steps[T]:
         """Waits for a turn, and repeats an attempt that raises `Unavailable`, or that finds no agent.
@@ -45,5 +48,6 @@ class Question:
 
             if self.deadline.timeout is None and not survives_restart:
                 yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
-            self._retry = Retry(policy, self.deadline)
+            wait = Wait(self.address, Awaited.EXCHANGE if under_lock else Awaited.ANSWER)
+            self._retry = Retry(policy, self.deadline, wait)
             return (yield from self._retry.run(attempt))

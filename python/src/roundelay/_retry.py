@@ -11,6 +11,7 @@ from . import _api, _calls
 from ._calls import Deadline, Frozen
 from ._errors import Error, NotSent, OutcomeUnknown, Unavailable
 from ._io.steps import Steps, T
+from ._waits import Wait
 
 
 class Failure(Flag):
@@ -56,9 +57,10 @@ class Final(Exception):
 class Retry:
     """The attempts of one call, which begin now."""
 
-    def __init__(self, policy: Policy, deadline: Deadline) -> None:
+    def __init__(self, policy: Policy, deadline: Deadline, wait: Wait) -> None:
         self._policy = policy
-        self.deadline = deadline
+        self._wait = wait
+        self._deadline = deadline
         #: The error of the last attempt that may have taken effect.
         self.doubt: OutcomeUnknown | None = None
 
@@ -83,9 +85,38 @@ class Retry:
                     raise (self.doubt or error) from None
             yield _calls.RETRY
 
+    def write(
+        self, method: str, fields: Mapping[str, object], explained: _calls.Explainer = _api.explained
+    ) -> Steps[_api.Proto]:
+        """Like `run`, for a change whose attempts are all alike."""
+
+        def attempt() -> Steps[_api.Proto]:
+            yield from _calls.probe(self._wait.address, self.limit())
+            return (yield from self.ask(method, fields, self._deadline.limit(), explained))
+
+        return self.run(attempt)
+
+    def ask(
+        self,
+        method: str,
+        fields: Mapping[str, object],
+        limit: float | None,
+        explained: _calls.Explainer = _api.explained,
+        advice: _calls.Advice | None = None,
+    ) -> Steps[_api.Proto]:
+        """Makes one call of an attempt. If the limit passes, the error says whom it has waited for."""
+        address = self._wait.address
+        # An agent also returns its status while it refuses everything else.
+        on_accepted = None if method == "Status" else self.note_accepted
+
+        try:
+            return (yield from _calls.ask(address, method, fields, limit, explained, advice, on_accepted))
+        except _api.Unanswered:
+            raise (yield from self._wait.timed_out()) from None
+
     def limit(self) -> float | None:
         """Returns the seconds in which the agent has to show that it runs."""
-        return (self._outage if self.deadline.timeout is None else self.deadline).limit()
+        return (self._outage if self._deadline.timeout is None else self._deadline).limit()
 
     def note_accepted(self) -> None:
         """Notes that the agent has served the current attempt until now."""
@@ -104,8 +135,8 @@ class Retry:
             if failure is Failure.UNKNOWN and self._policy.has_effect:
                 self.doubt = error
 
-        if self.deadline.timeout is not None:
-            return self.deadline if failure in self._policy.with_timeout else Deadline(0)
+        if self._deadline.timeout is not None:
+            return self._deadline if failure in self._policy.with_timeout else Deadline(0)
 
         self._update_outage(is_refused=failure is Failure.REFUSED)
         if failure not in self._repeated or isinstance(error, Frozen):
@@ -129,20 +160,3 @@ class Retry:
 
     def _new_outage(self) -> Deadline:
         return Deadline(self._policy.patience or _calls.RESTART_MAX)
-
-
-def write(
-    retry: Retry,
-    address: str,
-    method: str,
-    fields: Mapping[str, object],
-    explained: _calls.Explainer = _api.explained,
-) -> Steps[_api.Proto]:
-    """Makes a change whose attempts are all alike."""
-
-    def attempt() -> Steps[_api.Proto]:
-        yield from _calls.probe(address, retry.limit())
-        limit = retry.deadline.limit()
-        return (yield from _calls.ask(address, method, fields, limit, explained, None, retry.note_accepted))
-
-    return retry.run(attempt)

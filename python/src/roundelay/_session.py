@@ -196,9 +196,14 @@ class Session(Notifier):
             raise Unavailable(
                 f"the agent at {self.address} cannot tell yet whether the lock {self._name} is free"
             )
-        raise (NoAgent if call.was_sent else NotSent)(
-            f"the agent at {self.address} does not respond; check whether it is suspended"
-        )
+        if not call.was_sent:
+            raise NotSent(_api.too_late(_api.unresponsive(self.address)))
+
+        # A lock that arrives during the question is still good.
+        cause = yield from call.wait.cause()
+        if call.granted:
+            return call.granted
+        raise call.refusal or NoAgent(_api.too_late(cause))
 
     def _watch(self, lock: Lock) -> Steps[None]:
         """Watches the clock until the lock ends, because an agent that hangs cannot report the loss."""

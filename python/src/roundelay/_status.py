@@ -51,20 +51,6 @@ def doubt_of(status: Proto, subject: str = "group") -> Doubt | None:
     return None if status.quorum else Doubt.NO_MAJORITY
 
 
-def cause_of_wait(status: Proto, is_exchange: bool) -> str | None:
-    """Returns what an agent waits for, as the words after its name. An exchange waits for the members."""
-    if silent := [node.name for node in status.missing if node.member]:
-        return f"has no answer from {', '.join(silent)}; `roundelay doctor` shows why{remedy_of(status)}"
-
-    slow = "is waiting for the other members; `roundelay status` shows which one is slow"
-    return doubt_of(status) or (slow if is_exchange else None)
-
-
-def remedy_of(status: Proto) -> str:
-    """Returns the machines that would restore a lost majority, as the end of a sentence."""
-    return f"; a majority needs {status.majority.needs}" if status.majority.needs else ""
-
-
 def is_searching(status: Proto) -> bool:
     """Whether the agent has yet to find its group."""
     return doubt_of(status) in (Doubt.OUTSIDE, Doubt.PROVISIONAL)

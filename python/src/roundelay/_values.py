@@ -42,7 +42,7 @@ def read(
         return answer
 
     def attempt() -> Steps[list[Rumor]]:
-        status = yield from question.ask("Status", {"local": True})
+        status = yield from question.probe()
         if not status.HasField("features"):
             raise Refused(f"{status.node} runs a version without values; upgrade it")
 

@@ -20,6 +20,7 @@ from ._io.steps import Steps
 from ._messages import Receipt, encode
 from ._retry import Failure, Final, Policy, Retry
 from ._turns import Ticket, Turn
+from ._waits import Awaited, Wait
 
 Fields = Mapping[str, object]
 #: A number of nodes, including the local one, or all that are alive.
@@ -122,13 +123,21 @@ class _Write:
 
             # The agent has to run at the start, but may be about to restart.
             at_first = Failure.ANY if self._waits_at_first else Failure.REFUSED | Failure.UNKNOWN
-            self._retry = Retry(Policy(at_first=at_first, later=Failure.ANY), self._deadline)
+            self._retry = Retry(Policy(at_first=at_first, later=Failure.ANY), self._deadline, self._wait())
             answer = yield from self._retry.run(self._try)
             return self._receipt(answer, is_first=self._retry.doubt is None)
 
     def _kind(self) -> Hashable:
         """Tells apart the writes that wait for different machines."""
         return self._method, self._audience
+
+    def _wait(self) -> Wait:
+        if self._audience is None:
+            return Wait(self._address, self._awaited())
+        return Wait(self._address, Awaited.AUDIENCE, 0 if self._audience == "all" else self._audience)
+
+    def _awaited(self) -> Awaited:
+        return Awaited.MEMBERS if self._method == "Send" else Awaited.ROOM
 
     def _note_queued(self) -> None:
         # The agent had to run when the call began. It may be restarting by now.
@@ -209,9 +218,7 @@ class _Write:
             # keep the next messages from the other machines.
             self._turn.step_aside()
 
-        return _calls.ask(
-            self._address, self._method, request, limit, _explained, self._advice(), self._retry.note_accepted
-        )
+        return self._retry.ask(self._method, request, limit, _explained, self._advice())
 
     def _advice(self) -> _calls.Advice | None:
         if self._method == "Send":
@@ -262,6 +269,9 @@ class _Change(_Write):
 
     def _kind(self) -> Hashable:
         return super()._kind(), self._is_under_lock
+
+    def _awaited(self) -> Awaited:
+        return Awaited.MEMBERS if self._is_under_lock else Awaited.VALUE
 
     def _note_queued(self) -> None:
         super()._note_queued()

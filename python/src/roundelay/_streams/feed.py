@@ -7,11 +7,15 @@ from typing import Generic, Protocol
 from .. import _api
 from .._calls import MARGIN, RETRY, Deadline
 from .._errors import NoAgent, StreamClosed
-from .._io import runners
+from .._io import loop, runners
 from .._io.steps import Steps
+from .._waits import Awaited, Wait
 from .inbox import Inbox, T
 from .link import Link
 from .place import Naming, Place, Stored
+
+#: A stream that has not begun asks for the cause this many seconds before its timeout ends.
+CAUSE_TIME = 0.75
 
 _log = logging.getLogger("roundelay")
 
@@ -44,6 +48,7 @@ class Feed(Generic[T]):
         self._source = source
         self._naming = naming
         self._process = os.getpid()
+        self._cause: str | None = None
 
         waits_at_first = self.is_named if timeout is None else timeout > 0
         inbox = self.inbox
@@ -56,9 +61,7 @@ class Feed(Generic[T]):
     def check_opened(self) -> None:
         """Raises the reason why the stream has not begun. Without a name or timeout, its first read does."""
         if not self.inbox.is_open():
-            raise self._link.outage or NoAgent(
-                f"the agent at {self._link.address} was not ready in time; run `roundelay doctor`"
-            )
+            raise self._link.outage or NoAgent(_api.too_late(self._cause))
         if self._reports_early and (error := self.inbox.opening_error()):
             raise error
 
@@ -95,7 +98,14 @@ class Feed(Generic[T]):
     def _is_inherited(self) -> bool:
         return os.getpid() != self._process
 
+    def _find_cause(self, left: float) -> Steps[None]:
+        if not (yield from self.inbox.until(self.inbox.is_open, left - min(CAUSE_TIME, left / 2))):
+            self._cause = yield from Wait(self._link.address, Awaited.ANSWER).cause()
+
     def _run(self) -> Steps[None]:
+        if left := self.opening.left():
+            loop.spawn(self._find_cause(left))
+
         try:
             yield from self._link.run(self._read)
             self.inbox.fail(StreamClosed("the stream has returned all of its messages"))
