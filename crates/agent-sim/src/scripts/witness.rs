@@ -594,3 +594,23 @@ fn stopped_witness_keeps_its_vote_although_the_list_drops_it() {
         });
     }
 }
+
+#[test]
+fn removed_member_renews_its_holds_soon_after_the_witness_has_returned() {
+    // The removed member asks the other two in turn, so the moment decides whom it tries first.
+    for outage in [3830, 4160, 4490].map(millis) {
+        on_fleet(Setup { latency: millis(20), ..Setup::of(3) }, |fleet| {
+            fleet.cut_power(0);
+            await_members(fleet, &[1, 2]);
+            fleet.wait(secs(1));
+            let holders = [fleet.hold(1, "first"), fleet.hold(2, "second")];
+            fleet.wait(millis(1300));
+
+            fleet.cut_link(1, 2);
+            fleet.wait(outage);
+            fleet.start(0);
+            fleet.wait(secs(8));
+            assert!(holders.iter().all(Program::is_running), "after {outage:?}");
+        });
+    }
+}

@@ -24,6 +24,8 @@ pub(crate) struct Timed<T> {
 impl Route {
     /// Makes an idempotent call at one member after the other, until one gives a definite answer. Each has `patience`
     /// as a head start. Earlier attempts stay open, because all members wait while one of them is silent.
+    ///
+    /// The pauses after refusals grow. A new plan begins the round again, because the members can probably decide now.
     pub(crate) async fn call_any<T, F>(
         &self,
         patience: Duration,
@@ -45,10 +47,15 @@ impl Route {
             attempts.push(timeout(GROUP_TIMEOUT, attempt(turn)));
             turn = turn.saturating_add(1);
 
+            let plan = self.node.plan();
             let mut next = pin!(sleep(patience));
             loop {
                 let answer = tokio::select! {
                     () = &mut next => break,
+                    _ = self.node.wait_plan(|new| Some(new) != plan.as_deref()) => {
+                        turn = 0;
+                        break;
+                    }
                     Some(answer) = attempts.next() => answer,
                 };
                 match answer {
