@@ -25,6 +25,7 @@ use crate::id::{InstanceId, mix64};
 /// * 10: a view remembers its absent members, and one of them is the witness of a view of two.
 ///   A member that was paused removes nobody at once. The links to the group decide which process keeps a name.
 /// * 11: a node is also unfit to vote while its process stalls, and an observer while it cannot save.
+///   A member that leaves waits for a late newcomer. Nobody dials a forgotten member.
 pub const CURRENT: u8 = 11;
 
 /// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
@@ -87,6 +88,12 @@ pub(crate) const NAMES_BY_LINKS: u8 = 10;
 
 /// The first rules under which nodes measure their stalls and their failed saves, and observers judge themselves (V15).
 pub(crate) const FITNESS: u8 = 11;
+
+/// The first rules under which a member that leaves also hands its data to one that joins at the last moment (J16).
+pub(crate) const LATE_RECEIVERS: u8 = 11;
+
+/// The first rules under which nobody dials a former member that an operator has forgotten.
+pub(crate) const FORGOTTEN_MEMBERS: u8 = 11;
 
 /// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;

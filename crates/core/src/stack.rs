@@ -549,6 +549,7 @@ impl Stack {
         if let Some(latency) = self.detector.machine.latency() {
             self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
         }
+        self.check_late_receivers(cx);
         self.on_fitness_beat(cx);
         if let Some(group) = &mut self.group {
             group.on_beat(cx);
@@ -566,11 +567,6 @@ impl Stack {
             (Command::DiskTested(took), _) => self.on_disk_tested(took, true, cx),
             (Command::DiskFailed(took), _) => self.on_disk_tested(took, false, cx),
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
-            (Command::Forget(peer), _) => {
-                if let Some(gossip) = &mut self.gossip {
-                    gossip.step(cx, |gossip, cx| gossip.dismiss(peer, cx));
-                }
-            }
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
             (Command::Gossip(command), group) => {

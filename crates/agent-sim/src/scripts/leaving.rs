@@ -2,11 +2,13 @@
 
 use super::on_fleet;
 use crate::{
-    fleet::{Fleet, Program, Setup, calls},
+    fleet::{Fleet, Program, Setup, calls, connect},
     millis, secs,
 };
 use futures_util::{StreamExt as _, stream};
+use roundelay::host::simulated::Limits;
 use roundelay_client::api::v1;
+use std::{future::pending, num::NonZeroUsize};
 
 /// Starts `roundelay leave --drain 1h` on the first machine.
 fn drain(fleet: &mut Fleet) -> Program<anyhow::Result<()>> {
@@ -126,4 +128,32 @@ async fn last_unconfirmed_lines() -> Option<u64> {
         unconfirmed = answer.unconfirmed;
     }
     unconfirmed
+}
+
+#[test]
+fn last_member_hands_its_records_to_a_machine_that_joins_during_its_leave() {
+    const JOBS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let limits = Limits { job_chunk: NonZeroUsize::new(1), ..Limits::default() };
+
+    on_fleet(Setup { latency: millis(60), limits, ..Setup::of(1) }, |fleet| {
+        assert!(JOBS.iter().all(|job| fleet.runs_daily_job(0, job)));
+        fleet.call(0, async |client| client.set("motd", "new").await.unwrap());
+        let holder = fleet.spawn(0, async {
+            let _guard = connect().await.lock("service").grace(secs(10)).await.unwrap();
+            pending::<()>().await;
+        });
+        fleet.wait(secs(1));
+
+        // The hand-over finds no receiver, and the holder delays the next step.
+        let leaving = fleet.leave(0);
+        fleet.wait(secs(5));
+        let newcomer = fleet.add_machine(false);
+        fleet.start(newcomer);
+        assert!(fleet.run_until(secs(5), |fleet| fleet.judge.is_member(fleet.name(newcomer))));
+
+        fleet.end(&holder);
+        fleet.join(leaving).unwrap();
+        assert!(!JOBS.iter().any(|job| fleet.runs_daily_job(newcomer, job)));
+        assert!(fleet.call(newcomer, async |client| client.get("motd").await.unwrap().is_some()));
+    });
 }

@@ -2,7 +2,7 @@
 
 use super::{
     connectivity::Links,
-    state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
+    state::{Cx, HandOver, Leaving, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
@@ -141,6 +141,7 @@ impl ViewChange {
 
     fn begin_view(&mut self, value: Value, me: usize, cx: &mut Cx<'_>) {
         let joins = value.view.members[me].is_new(value.view.number);
+        let has_newcomer = value.view.members.iter().any(|it| it.is_new(value.view.number));
         let before = self.member().into_iter().flat_map(|member| member.peers.iter().copied());
         let gone = before.filter(|id| value.view.position(*id).is_none()).collect();
         self.note_departures(&value, cx.now());
@@ -149,6 +150,9 @@ impl ViewChange {
         let mut member = MemberState::new(value.clone(), me, node, cx.now());
         node.earlier.clear(); // No view lists one of them any more.
         node.is_known = true;
+        if node.hand_over == HandOver::Offered && has_newcomer {
+            node.hand_over = HandOver::Owed;
+        }
         member.save(node, cx);
         cx.emit(Event::Installed { value: value.into(), joins });
 

@@ -2,7 +2,7 @@
 
 use super::{
     joiners::Joiner,
-    state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
+    state::{Cx, HandOver, Leaving, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, JoinRefusal},
 };
 use crate::{
@@ -127,6 +127,21 @@ impl ViewChange {
     /// Lets this node wait for joiners if it leaves as the last member (R8).
     pub(crate) fn await_successors(&mut self, now: Time) {
         self.node.successors_until = now + self.node.config.patience;
+    }
+
+    /// Notes whether this node hands over its data, and that no member needs them for now.
+    pub(crate) fn set_hand_over(&mut self, hands_over: bool, cx: &mut Cx<'_>) {
+        let was_waiting = self.owes_data();
+        self.node.hand_over = if hands_over { HandOver::Offered } else { HandOver::None };
+
+        if was_waiting && let Role::Member(member) = &mut self.role {
+            member.continue_leaving(&mut self.node, cx);
+        }
+    }
+
+    /// Whether this member stays in the view until a newcomer has its data.
+    pub(crate) fn owes_data(&self) -> bool {
+        self.node.hand_over == HandOver::Owed
     }
 }
 

@@ -89,6 +89,7 @@ pub(super) struct Local {
     pub(super) slow_until: Time,
     /// It waits until this time for observers that can take over the group (R8).
     pub(super) successors_until: Time,
+    pub(super) hand_over: HandOver,
     pub(super) places: Places,
     /// The members that wanted to leave the previous view.
     pub(super) last_leavers: BTreeSet<NodeId>,
@@ -100,6 +101,17 @@ pub(super) struct Local {
     /// Whether [`Timer::Repeat`] is set.
     pub(super) repeating: bool,
     pub(super) ignored: Tally,
+}
+
+/// Whether the data of this node keep it in the view (K8, J16).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum HandOver {
+    /// The node hands over no data.
+    None,
+    /// The application waits until the present members have its data.
+    Offered,
+    /// A member has joined since, and may still need them.
+    Owed,
 }
 
 /// The progress of leaving.
@@ -238,6 +250,7 @@ impl ViewChange {
             awaited: BTreeMap::new(),
             slow_until: Time::ZERO,
             successors_until: Time::ZERO,
+            hand_over: HandOver::None,
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             awaits_fitness: false,
@@ -281,6 +294,14 @@ impl Local {
     /// Whether this node is leaving or has left.
     pub(super) fn leaves(&self) -> bool {
         self.leaving != Leaving::No
+    }
+
+    /// Whether this node wants the next view to leave it out.
+    ///
+    /// Suppose A is the last member, and has found nobody to take its job records. B joins while A stops its commands.
+    /// If A left at once, the group would continue on B without those records, and confirmed jobs would run again.
+    pub(super) fn asks_to_leave(&self) -> bool {
+        self.leaves() && self.hand_over != HandOver::Owed
     }
 
     /// Notes that a peer will want to rejoin.

@@ -196,7 +196,7 @@ impl MemberState {
             }
         }
 
-        let leaves = node.leaves() && !self.peers.is_empty();
+        let leaves = node.asks_to_leave() && !self.peers.is_empty();
         if leaves {
             cx.send_many(&self.peers, self.message(Body::Leave));
         }
@@ -339,7 +339,7 @@ impl MemberState {
     /// If this node leaves, asks to be left out of the next view. The last member stops instead,
     /// unless another node would be left without a group.
     pub(super) fn continue_leaving(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        if !node.leaves() {
+        if !node.asks_to_leave() {
             return;
         }
 

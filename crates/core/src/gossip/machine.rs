@@ -174,13 +174,6 @@ impl Gossip {
         }
     }
 
-    /// Forgets a node, and ends the search for it.
-    pub(crate) fn dismiss(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
-        if let Some(membership) = &mut self.membership {
-            membership.dismiss(peer, &mut self.shared, cx);
-        }
-    }
-
     /// Drops what has expired, and compares with the next neighbour.
     fn on_anti_entropy(&mut self, cx: &mut Cx<'_>) {
         let shared = &mut self.shared;

@@ -40,6 +40,7 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
+    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -201,17 +202,11 @@ impl Membership {
             return;
         }
 
-        // The record is spread even if it was known here: comparisons cover only live members.
-        let left = self.declare(&[peer], MemberState::Left, shared, cx);
-        self.spread(0, &left, &shared.neighbors, cx);
-    }
-
-    /// Like [`Self::forget`], but the record also takes the node out of the group, whose former members are dialled.
-    pub(super) fn dismiss(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
-        if self.members.is_gone(peer, &shared.neighbors)
+        // Former members are dialed, so the record also takes the node out of the group. Only a higher incarnation
+        // replaces the record of a node that has left. A node that returns refutes it.
+        if rules::known_to(self.members.own().life) >= rules::FORGOTTEN_MEMBERS
             && let Some(known) = self.members.get(peer).filter(|known| known.in_group)
         {
-            // Only a higher incarnation replaces the record of a node that has left. A node that returns refutes it.
             let incarnation = known.incarnation.saturating_add(1);
             let record =
                 Member { incarnation, state: MemberState::Left, in_group: false, ..known.clone() };
@@ -219,7 +214,9 @@ impl Membership {
             self.relink_soon(cx);
         }
 
-        self.forget(peer, shared, cx);
+        // The record is spread even if it was known here: comparisons cover only live members.
+        let left = self.declare(&[peer], MemberState::Left, shared, cx);
+        self.spread(0, &left, &shared.neighbors, cx);
     }
 
     // ---- Records ----

@@ -12,6 +12,7 @@ use crate::{
         positions::{all, contains, each, select},
     },
 };
+use alloc::vec::Vec;
 use core::time::Duration;
 
 /// The interval of [`Timer::Tick`](super::Timer::Tick).
@@ -90,6 +91,10 @@ impl Exchange {
     ) -> Self {
         members.send(awaited, body.clone(), cx);
         Self { number, body, awaited, ticks: 0 }
+    }
+
+    pub(super) fn awaited_members(&self, members: &Members) -> Vec<NodeId> {
+        each(self.awaited).map(|position| members.view.members[position].id).collect()
     }
 
     pub(super) fn has_all_replies(&self) -> bool {

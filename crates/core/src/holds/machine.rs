@@ -230,6 +230,14 @@ impl Holds {
         self.is_stalled
     }
 
+    /// Returns the members that the open change waits for.
+    pub(crate) fn awaited_members(&self) -> Vec<NodeId> {
+        match (&self.role, &self.requests.batch) {
+            (Role::Member { members, .. }, Some(batch)) => batch.exchange.awaited_members(members),
+            _ => Vec::new(),
+        }
+    }
+
     /// Notes whether exchanges cannot complete for a long time. Clients return their holds meanwhile (L15).
     pub(crate) fn set_stalled(&mut self, is_stalled: bool, cx: &mut Cx<'_>) {
         self.is_stalled = is_stalled;

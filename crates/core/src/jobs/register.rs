@@ -172,6 +172,11 @@ impl<P: Owner> Register<P> {
         self.view.is_some() && self.sources.as_ref().is_none_or(Vec::is_empty)
     }
 
+    /// Returns the members that the oldest exchange waits for.
+    pub(crate) fn awaited_members(&self) -> &[NodeId] {
+        self.exchanges.values().next().map_or(&[], |exchange| &exchange.awaited)
+    }
+
     /// Returns the members that may still lack the records of this one.
     pub(crate) fn receivers(&self) -> &[NodeId] {
         &self.hand_off.receivers

@@ -135,6 +135,10 @@ impl Scheduler {
         self.register.seeks_keeper()
     }
 
+    pub(crate) fn awaited_members(&self) -> &[NodeId] {
+        self.register.awaited_members()
+    }
+
     pub(crate) fn receivers(&self) -> &[NodeId] {
         self.register.receivers()
     }

@@ -4,6 +4,7 @@ use super::Stack;
 use crate::{
     detector::State,
     gossip::{Gossip, MemberState},
+    holds::Holds,
     id::NodeId,
     rules,
     scheduler::Scheduler,
@@ -91,13 +92,25 @@ impl Stack {
         }
     }
 
+    /// Returns the members whose answers the oldest open changes of values, jobs, holds and the order lack.
+    #[doc(hidden)]
+    pub fn awaited_members(&self) -> Vec<NodeId> {
+        let order = self.order().and_then(|order| order.status().waiting_for);
+
+        let mut members: BTreeSet<NodeId> = order.map(|(member, _)| member).into_iter().collect();
+        members.extend(self.values().into_iter().flat_map(Values::awaited_members));
+        members.extend(self.scheduler().into_iter().flat_map(Scheduler::awaited_members));
+        members.extend(self.holds().into_iter().flat_map(Holds::awaited_members));
+        members.into_iter().filter(|member| *member != self.id).collect()
+    }
+
     fn view_position(&self) -> Option<u64> {
         let change = &self.group.as_ref()?.change.machine;
         change.view().and(change.newest_value()).map(|value| value.order.position)
     }
 
     /// Returns the part of the progress that says what others still need from this node.
-    fn hand_over_progress(&self) -> Progress {
+    pub(super) fn hand_over_progress(&self) -> Progress {
         let values = self.values().filter(|values| values.hands_over());
         let Some((values, gossip)) = values.zip(self.gossip()) else { return Progress::default() };
 

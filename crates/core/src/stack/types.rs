@@ -176,8 +176,6 @@ pub enum Command {
     /// The process has just stood still for this long, and not because it has waited for its disk. The driver sends this
     /// before any other input.
     Stalled(Duration),
-    /// Like [`gossip::Command::Forget`], but all nodes also stop dialing a former member of the group.
-    Forget(NodeId),
 }
 
 /// An event for the application.

@@ -42,6 +42,11 @@ impl Stack {
             && let Some(group) = &mut self.group
         {
             group.on_command(Command::Scheduler(scheduler::Command::HandOver { is_leaving }), cx);
+
+            let is_repeated = is_leaving && group.change.machine.owes_data();
+            if !is_repeated && rules::known_to(self.instance) >= rules::LATE_RECEIVERS {
+                group.change.step(cx, |change, cx| change.set_hand_over(is_leaving, cx));
+            }
         }
 
         self.drive_values(Input::Command(command), cx);
@@ -52,6 +57,17 @@ impl Stack {
         {
             values.machine.hand_over_rumors();
             self.owed_rumors.end = gossip.machine.unconfirmed_span().end;
+        }
+    }
+
+    /// Lets a member go on leaving, once those that have joined during its hand-over have its data.
+    pub(super) fn check_late_receivers(&mut self, cx: &mut Cx<'_>) {
+        let owes_data = self.group.as_ref().is_some_and(|group| group.change.machine.owes_data());
+        if owes_data
+            && !self.hand_over_progress().has_receiver
+            && let Some(group) = &mut self.group
+        {
+            group.change.step(cx, |change, cx| change.set_hand_over(true, cx));
         }
     }
 

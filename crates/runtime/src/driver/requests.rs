@@ -302,7 +302,7 @@ impl RequestHandler {
         if let Some(member) = gossip.member(id) {
             self.shared.retired.add(member.life, gossip);
         }
-        executor.command(Command::Forget(id));
+        executor.command(Command::Gossip(gossip::Command::Forget(id)));
         executor.command(Command::Roles(roundelay_core::roles::Command::Retire(name.clone())));
         Ok(())
     }

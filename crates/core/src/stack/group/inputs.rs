@@ -85,7 +85,6 @@ impl Group {
             Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
             Command::Halt => self.halt(cx),
             Command::Gossip(_)
-            | Command::Forget(_)
             | Command::Holders(_)
             | Command::Roles(_)
             | Command::Values(_)

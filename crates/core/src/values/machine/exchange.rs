@@ -111,6 +111,19 @@ impl Values {
         self.exchanges.copy_rounds == Some(0)
     }
 
+    /// Returns the members that have not answered the open round, or else those that have not saved it.
+    pub(crate) fn awaited_members(&self) -> Vec<NodeId> {
+        let Exchanges { members: Some(members), round: Some(round), .. } = &self.exchanges else {
+            return Vec::new();
+        };
+
+        let has_all_answers = members.others.iter().all(|it| round.answers.contains_key(it));
+        let is_awaited = |member: &NodeId| {
+            round.answers.get(member).is_none_or(|answer| has_all_answers && !answer.is_saved)
+        };
+        members.others.iter().copied().filter(is_awaited).collect()
+    }
+
     pub(super) fn request_exchange(&mut self, ticket: u64) {
         self.exchanges.requested = self.exchanges.requested.max(ticket);
     }
