@@ -1,7 +1,7 @@
 //! Judges whether this node is fit to vote, so that one bad machine does not hold up the group (V15).
 //!
-//! The driver times a single sync on request. The writes themselves would be no measure, because they differ in size and
-//! in their number of syncs. It also reports each stall of its process. Safety does not depend on this module.
+//! The driver times one small write on request. The ordinary writes would be no measure, because they differ in size and
+//! in their number of syncs. The driver also reports each stall of its process. Safety does not depend on this module.
 
 mod stalls;
 #[cfg(test)]
@@ -86,7 +86,7 @@ pub(crate) struct Fitness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Test {
     began: Time,
-    /// How long the process has stalled since then. That time is not the fault of the disk.
+    /// The total length of the stalls since then, which does not count against the disk.
     stalled: Duration,
 }
 
@@ -154,19 +154,18 @@ impl Fitness {
 
 // The judgements.
 impl Fitness {
-    /// Returns why the node is unfit now. Stalls come first, because one that falls into a save makes the disk look slow.
-    pub(crate) fn cause(&self, now: Time) -> Option<Cause> {
-        if self.stalls.are_frequent(now) {
-            Some(Cause::Stalls)
-        } else if self.sync_time(now) >= SLOW {
-            Some(Cause::SlowDisk)
-        } else {
-            self.has_failed.then_some(Cause::CannotSave)
-        }
+    /// Returns all reasons why the node is unfit now. Stalls come first, because one that falls into a save makes the disk
+    /// look slow.
+    pub(crate) fn causes(&self, now: Time) -> impl Iterator<Item = Cause> + use<> {
+        let stalls = self.stalls.are_frequent(now).then_some(Cause::Stalls);
+        let disk = (self.sync_time(now) >= SLOW).then_some(Cause::SlowDisk);
+        let failure = self.has_failed.then_some(Cause::CannotSave);
+
+        [stalls, disk, failure].into_iter().flatten()
     }
 
     pub(crate) fn unfitness(&self, now: Time) -> Option<Unfitness> {
-        let present = self.cause(now);
+        let present = self.causes(now).next();
         Some(Unfitness { cause: present.or(self.rest)?, is_past: present.is_none() })
     }
 
@@ -182,11 +181,12 @@ impl Fitness {
 
     /// Returns the verdict for this heartbeat. An older test does not count, because all disks may have slowed down since.
     ///
-    /// Stalls make a member unfit only if it `can_go`: unlike a slow disk, they leave it the time to finish its locks.
-    pub(crate) fn on_beat(&mut self, can_go: bool, now: Time) -> Verdict {
+    /// The `cause` is the first one that counts in this group. Stalls make a member unfit only if it `can_go`:
+    /// unlike a slow disk, they leave it the time to finish its locks.
+    pub(crate) fn on_beat(&mut self, cause: Option<Cause>, can_go: bool, now: Time) -> Verdict {
         let is_recent = take(&mut self.is_recent);
 
-        match self.cause(now) {
+        match cause {
             Some(Cause::SlowDisk) => Verdict::Unfit,
             Some(Cause::Stalls) if can_go => Verdict::Unfit,
             _ if is_recent && self.handicap(now).is_none() => Verdict::Fit,

@@ -53,7 +53,7 @@ pub(crate) enum Impairment {
     Fading,
     PacketLoss,
     Frozen,
-    /// Its agent stalls again and again, but never for so long that it counts as silent.
+    /// The agent stalls repeatedly. Each stall is too short to count as silence.
     Starved,
     SlowUplink,
     SlowDisk,

@@ -187,6 +187,20 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
 }
 
 #[test]
+fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
+    on_fleet(Setup { has_key: false, ..Setup::of(4) }, |fleet| {
+        fleet.starve(2);
+        fleet.wait(secs(10));
+        fleet.slow_down_disk(2, secs(4));
+
+        for _ in 0..8 {
+            fleet.time_job(0);
+        }
+        assert!(!fleet.has_member(2));
+    });
+}
+
+#[test]
 fn starved_member_without_a_majority_does_not_observe() {
     on_fleet(Setup::of(3), |fleet| {
         (0..2).for_each(|at| fleet.kill(at));

@@ -27,6 +27,10 @@ fn rest(fitness: &mut Fitness, cause: Cause, start: u64) -> u64 {
     (1..1000).find(|second| fitness.on_tested(QUICK, true, at(start + second)).is_some()).unwrap()
 }
 
+fn verdict(fitness: &mut Fitness, can_go: bool, now: Time) -> Verdict {
+    fitness.on_beat(fitness.causes(now).next(), can_go, now)
+}
+
 #[test]
 fn relapse_doubles_the_rest_whatever_its_cause() {
     use Cause::{CannotSave, SlowDisk, Stalls};
@@ -55,13 +59,13 @@ fn unfinished_test_counts_as_slow() {
 
     fitness.on_tested(QUICK, true, at(0));
     assert_eq!(fitness.begin_test(at(0)), Some(Event::TestWanted));
-    let verdicts = [0, 1, 2].map(|second| fitness.on_beat(false, at(second)));
+    let verdicts = [0, 1, 2].map(|second| verdict(&mut fitness, false, at(second)));
     assert_eq!(verdicts, [Verdict::Fit, Verdict::Unknown, Verdict::Unfit]);
 }
 
 #[test]
 fn only_long_stalls_in_a_row_make_a_node_unfit() {
-    let cause = |took, ends: &[u64]| stalled(took, ends).cause(at(100));
+    let cause = |took, ends: &[u64]| stalled(took, ends).causes(at(100)).next();
 
     assert_eq!(cause(STALL, &[96, 98, 100]), Some(Cause::Stalls));
     assert_eq!(cause(10 * STALL, &[50, 75, 100]), Some(Cause::Stalls));
@@ -78,7 +82,7 @@ fn stalls_need_a_disk() {
     for end in [2, 4, 6] {
         fitness.on_stalled(STALL, at(end));
     }
-    assert_eq!(fitness.cause(at(6)), None);
+    assert_eq!(fitness.causes(at(6)).next(), None);
 }
 
 #[test]
@@ -87,9 +91,9 @@ fn stall_during_a_test_is_not_blamed_on_the_disk() {
     fitness.begin_test(at(0));
 
     fitness.on_stalled(STALL, at(2));
-    assert_eq!(fitness.cause(at(2)), None);
+    assert_eq!(fitness.causes(at(2)).next(), None);
     fitness.on_tested(STALL, true, at(2));
-    assert_eq!(fitness.cause(at(2)), None);
+    assert_eq!(fitness.causes(at(2)).next(), None);
 }
 
 #[test]
@@ -97,7 +101,7 @@ fn bad_test_does_not_hide_frequent_stalls() {
     for (took, is_ok) in [(STALL, true), (QUICK, false)] {
         let mut fitness = stalled(STALL, &[2, 4, 6]);
         fitness.on_tested(took, is_ok, at(8));
-        assert_eq!(fitness.cause(at(8)), Some(Cause::Stalls));
+        assert_eq!(fitness.causes(at(8)).next(), Some(Cause::Stalls));
     }
 }
 
@@ -105,7 +109,7 @@ fn bad_test_does_not_hide_frequent_stalls() {
 fn stalling_member_accuses_itself_only_when_it_can_go() {
     let mut fitness = stalled(STALL, &[2, 4, 6]);
     assert_eq!(
-        [false, true].map(|can_go| fitness.on_beat(can_go, at(6))),
+        [false, true].map(|can_go| verdict(&mut fitness, can_go, at(6))),
         [Verdict::Unknown, Verdict::Unfit]
     );
 }
@@ -115,7 +119,7 @@ fn member_feels_fit_long_after_an_equal_one_has_stopped_feeling_unfit() {
     let mut fitness = stalled(STALL, &[2, 4, 6]);
     let verdicts = [15, 16, 25, 26].map(|second| {
         fitness.on_tested(QUICK, true, at(second));
-        fitness.on_beat(true, at(second))
+        verdict(&mut fitness, true, at(second))
     });
     assert_eq!(verdicts, [Verdict::Unfit, Verdict::Unknown, Verdict::Unknown, Verdict::Fit]);
 }

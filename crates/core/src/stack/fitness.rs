@@ -67,7 +67,7 @@ impl Stack {
         let now = cx.now();
 
         let is_outside = group.change.machine.is_outside() || roles.is_judged_as_observer();
-        if let Some(cause) = group.fitness.cause(now).filter(|it| is_outside && roles.heeds(*it))
+        if let Some(cause) = group.fitness.causes(now).find(|it| is_outside && roles.heeds(*it))
             && let Some(event) = group.fitness.rest(cause, now)
         {
             cx.emit(event.into());
@@ -97,7 +97,8 @@ impl Stack {
         let now = cx.now();
 
         let change = &group.change.machine;
-        let wants_to_go = group.fitness.cause(now) == Some(Cause::Stalls)
+        let cause = group.fitness.causes(now).find(|it| role.roles.machine.heeds(*it));
+        let wants_to_go = cause == Some(Cause::Stalls)
             && change.reaches_quorum()
             && role.roles.machine.can_be_spared(now);
         if change.view().is_some() {
@@ -111,7 +112,7 @@ impl Stack {
         let roles = &role.roles.machine;
         let can_go = wants_to_go && roles.is_yielding() && !group.has_clients();
 
-        let verdict = group.fitness.on_beat(can_go, now);
+        let verdict = group.fitness.on_beat(cause, can_go, now);
         for member in group.change.machine.set_verdict(verdict) {
             let stalls = roles.reported_cause(member, now) == Some(Cause::Stalls);
             let event = if stalls { Event::StallingMember } else { Event::SlowMember };

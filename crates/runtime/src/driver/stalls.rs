@@ -13,7 +13,7 @@ const WATCH: Duration = Duration::from_secs(12);
 
 #[derive(Default)]
 pub(super) struct StallWatch {
-    /// The last time at which the driver was seen to run.
+    /// When the driver last ran.
     awake: Time,
     watch_until: Time,
 }

@@ -75,9 +75,7 @@ impl Roles {
         let Some(plan) = self.plan() else { return false };
 
         let staying = self.spreading.leavers.staying(plan).voters;
-        self.heeds(Cause::Stalls)
-            && !self.is_departing()
-            && self.rest.can_spare(&self.me.name, plan, &staying, now)
+        !self.is_departing() && self.rest.can_spare(&self.me.name, plan, &staying, now)
     }
 
     /// False only in the replay of an earlier version.

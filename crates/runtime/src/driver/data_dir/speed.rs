@@ -1,4 +1,4 @@
-//! Times one small write on request, by which the core judges the disk.
+//! Times one small write on request. The core judges the disk by that time.
 
 use crate::{
     file,
