@@ -3,6 +3,7 @@
 //! `make before` builds the program of the newest release. `BEFORE='COMMIT ...'` selects others.
 
 mod holders;
+mod starved;
 
 use crate::{
     harness::{
