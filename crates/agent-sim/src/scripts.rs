@@ -17,6 +17,7 @@ mod pods;
 mod power;
 mod promptness;
 mod redundancy;
+mod repetitions;
 mod retired;
 mod rotation;
 mod slow_disks;

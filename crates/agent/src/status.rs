@@ -68,7 +68,14 @@ impl StatusSource {
     /// The state of this agent.
     pub(crate) async fn agent(&self) -> v1::StatusResponse {
         self.group.route.upstream().refreshed().await;
-        self.known_here().await
+        let mut status = self.known_here().await;
+
+        if !status.observer {
+            let awaited = self.node.awaited_members().await;
+            status.awaited_members = awaited.into_iter().map(|id| self.node.name_of(id)).collect();
+            status.awaited_members.sort_unstable();
+        }
+        status
     }
 
     /// Like [`Self::agent`], but an observer does not ask its member.
@@ -125,6 +132,7 @@ impl StatusSource {
             readiness: Some(readiness),
             lease_ms: self.group.lease().as_millis() as u64,
             majority: None,
+            awaited_members: Vec::new(),
         };
 
         if let Some(member) = member {
@@ -245,6 +253,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         stable: member.stable,
         missing: member.missing,
         majority: member.majority,
+        awaited_members: member.awaited_members,
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,

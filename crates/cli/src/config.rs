@@ -34,6 +34,8 @@ use typed::Typed;
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
+/// Most commands need none of these, because their agent is on the same machine.
+const KEY_SETTINGS: [&str; 4] = ["group-key", "ca", "cert", "cert-key"];
 
 /// How long the checks of the agent may wait for DNS.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -71,18 +73,32 @@ struct Entry<'a> {
     flaw: Option<String>,
 }
 
+/// The settings of the running command that are not typed on its command line.
+#[derive(Default)]
+struct Found<'a> {
+    used: Vec<Entry<'a>>,
+    /// The reason why the settings for a key or a certificate are left out.
+    key_flaw: Option<Usage>,
+}
+
 /// The typed command line with the settings from other sources.
 pub(crate) fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
     let mut line: Vec<OsString> = env::args_os().collect();
     // The flags go after the name of the command.
     let at = line.len().min(2);
-    line.splice(at..at, find(all)?.iter().flat_map(Entry::flags));
+    line.splice(at..at, find(all)?.used.iter().flat_map(Entry::flags));
     Ok(line)
 }
 
 /// The values of the settings that do not come from the command line, by name.
 pub(crate) fn values(all: &Command) -> Result<BTreeMap<String, String>, Usage> {
-    Ok(find(all)?.iter().map(|entry| (name(entry.arg).into(), entry.values.join(","))).collect())
+    let settings = find(all)?.used;
+    Ok(settings.iter().map(|entry| (name(entry.arg).into(), entry.values.join(","))).collect())
+}
+
+/// Returns the error for the key that the settings name, if the command runs without it.
+pub(crate) fn key_flaw(all: &Command) -> Option<Usage> {
+    find(all).ok()?.key_flaw
 }
 
 /// All settings, for `roundelay config show`.
@@ -140,17 +156,17 @@ pub(crate) fn default_value(arg: &Arg) -> Option<String> {
 }
 
 /// Finds the settings for the running command, except those typed on its command line.
-fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
+fn find(all: &Command) -> Result<Found<'_>, Usage> {
     let line: Vec<OsString> = env::args_os().skip(1).collect();
     let Some(command) = line.first().and_then(|word| all.find_subcommand(word)) else {
-        return Ok(Vec::new());
+        return Ok(Found::default());
     };
 
     let is_agent = command.get_name() == "agent";
     let known = if is_agent { agent_settings(command) } else { client_settings(command) };
     let words = Typed::new(command, &line[1..]);
     if known.is_empty() || words.asks_for_help() {
-        return Ok(Vec::new());
+        return Ok(Found::default());
     }
 
     let named = if is_agent { words.value_of("config") } else { None };
@@ -166,14 +182,23 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
     let typed: Vec<&Arg> = typed.collect();
     let mut chosen =
         choose(command, &typed, [from_environment(&known)?, from_file(&known, &file)?])?;
-    let mut set = chosen.iter().map(|entry| entry.arg).chain(typed);
+    let mut set = chosen.iter().map(|entry| entry.arg).chain(typed.iter().copied());
     if !set.any(|arg| name(arg) == "agent") {
         chosen.extend(only_socket(&known, &file)?);
     }
 
+    // A typed flag shows that the command needs its certificate.
+    let is_key = |arg: &Arg| KEY_SETTINGS.contains(&name(arg));
+    let is_optional = !is_agent && !typed.into_iter().any(is_key);
+    let keys: Vec<_> = chosen.extract_if(.., |entry| is_optional && is_key(entry.arg)).collect();
+
+    let key_flaw = first_flaw(&keys);
+    if key_flaw.is_none() {
+        chosen.extend(keys);
+    }
     match first_flaw(&chosen) {
         Some(flaw) => Err(flaw),
-        None => Ok(chosen),
+        None => Ok(Found { used: chosen, key_flaw }),
     }
 }
 

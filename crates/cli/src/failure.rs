@@ -2,7 +2,9 @@
 
 pub(crate) use roundelay_client::calls::TimedOut;
 
-use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported};
+use crate::{args::Cli, config};
+use clap::CommandFactory as _;
+use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported, needs_key};
 use roundelay_program::{Usage, output::without_codes};
 
 /// A topic has no retained value.
@@ -20,7 +22,11 @@ pub(crate) struct UnknownOutcome {
 
 /// The message of an error, without error codes of the system.
 pub(crate) fn error_text(error: &anyhow::Error) -> String {
-    without_codes(format!("{error:#}"))
+    // A wrong path for the key is refused only now, when the command turns out to need it.
+    match needs_key(error).then(|| config::key_flaw(&Cli::command())).flatten() {
+        Some(flaw) => flaw.to_string(),
+        None => without_codes(format!("{error:#}")),
+    }
 }
 
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,

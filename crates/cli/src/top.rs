@@ -11,7 +11,7 @@ use crate::{
         tools::Top,
     },
     commands::{
-        calls::{self, with_agent},
+        calls::{self, repeat_with_agent},
         doctor::diagnose,
     },
     report::{AgentStatus, Answer, Detail, Finding, Listing, MemberList},
@@ -24,7 +24,7 @@ use roundelay_agent::health;
 use roundelay_client::{
     api::v1,
     connection::Agent,
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     waits::Awaited,
 };
 use roundelay_program::{Shutdown, log, output::Output};
@@ -39,7 +39,7 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
     let Top { once, call } = args;
     if once || !Screen::is_wanted(call.client.output.format) {
         log::start(None, None)?;
-        return with_agent(&call, Awaited::Answer, print_once).await;
+        return repeat_with_agent(&call, Awaited::Answer, Policy::Prompt, print_once).await;
     }
 
     // Log messages would destroy the screen, so there are none.
@@ -52,14 +52,15 @@ async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
     let doubt = health::doubt(&status);
     let status = AgentStatus::from(status);
     let has_group = has_group(&status);
-    output.report(Answer::AgentStatus(Box::new(status))).await;
-
     let list = MemberList::new(calls::members(agent).await?, Detail::All);
+    let work = if has_group { Work::read_locks(agent).await? } else { Work::default() };
+
+    // No error may follow the first line, because a repetition would print it again.
+    output.report(Answer::AgentStatus(Box::new(status))).await;
     output.report(Answer::Members(list)).await;
 
     // A script expects exactly three lines, of which the list of locks is the last.
     if has_group || !output.is_human() {
-        let work = if has_group { Work::read_locks(agent).await? } else { Work::default() };
         let Work { locks, silent, draining, .. } = work;
         let answer = Answer::Locks { locks, silent, draining };
         output.report(Listing { answer, may_be_old: Some(doubt.is_some()) }).await;

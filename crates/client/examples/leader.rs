@@ -5,27 +5,48 @@
 //! roundelay set config/workers 8
 //! ```
 
-#![allow(clippy::print_stdout, reason = "the example shows what happens")]
+#![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "this is an application")]
 
 use roundelay_client::{Client, Error, Event};
+use std::pin::pin;
+use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Error> {
-    run(Client::connect().await?, |line| println!("{line}")).await
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    Ok(run(Client::connect().await?, |line| println!("{line}"), terminate.recv()).await?)
 }
 
-pub(crate) async fn run(client: Client, log: impl Fn(String)) -> Result<(), Error> {
-    tokio::try_join!(lead(&client, &log), follow_configuration(&client, &log)).map(drop)
+/// Runs until `stop` completes.
+pub(crate) async fn run(
+    client: Client,
+    log: impl Fn(String),
+    stop: impl Future,
+) -> Result<(), Error> {
+    tokio::select! {
+        ended = lead(&client, &log, stop) => ended,
+        ended = follow_configuration(&client, &log) => ended,
+    }
 }
 
-async fn lead(client: &Client, log: impl Fn(String)) -> Result<(), Error> {
+async fn lead(client: &Client, log: impl Fn(String), stop: impl Future) -> Result<(), Error> {
+    let mut stop = pin!(stop);
     loop {
-        let guard = client.lock("leader").await?;
+        let guard = tokio::select! {
+            guard = client.lock("leader") => guard?,
+            _ = &mut stop => return Ok(()),
+        };
         log(format!("leading with the fencing token {}", guard.fence()));
 
-        // The work of a leader runs in a `select!` beside this, so that it ends before the guard does.
-        let reason = guard.lost().await;
-        log(format!("standing by: {reason}"));
+        // The work of a leader is a further branch, so that it ends before the guard does.
+        tokio::select! {
+            reason = guard.lost() => log(format!("standing by: {reason}")),
+            _ = &mut stop => {
+                // An agent that stops, too, now waits for the release. The leader can save its state until then.
+                guard.begin_stop();
+                return guard.release().await;
+            }
+        }
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) async fn run(
         tokio::select! {
             biased;
             error = guard.lost() => println!("{error}"),
-            _ = &mut stop => return guard.release().await,
+            _ = &mut stop => return step_down(client, guard).await,
             () = until(|| !is_healthy()) => println!("the health check has failed"),
             Err(error) = lead(client, address, guard.fence()) => println!("cannot lead: {error}"),
         }
@@ -79,6 +79,17 @@ async fn lead(client: &Client, address: &str, fence: u64) -> Result<(), Error> {
         println!("serving with the fencing token {fence}");
         sleep(Duration::from_secs(10)).await;
     }
+}
+
+/// Saves the state for the next leader, even if the agent has got SIGTERM, too.
+async fn step_down(client: &Client, guard: Guard) -> Result<(), Error> {
+    guard.begin_stop();
+
+    let saved = tokio::select! {
+        saved = client.set("web/state", "stopped in order") => saved.map(drop),
+        error = guard.lost() => Err(error),
+    };
+    saved.and(guard.release().await)
 }
 
 async fn until(condition: impl Fn() -> bool) {

@@ -3,7 +3,7 @@
 use crate::{
     api::{Failure, Reply, v1},
     connection::{Agent, NoAgent},
-    link::{Link, RESTART_MAX},
+    link::{Link, Policy, RESTART_MAX},
 };
 use roundelay::backoff::Backoff;
 use std::time::Duration;
@@ -42,11 +42,11 @@ pub async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
 /// Pauses or resumes a job, which is safe to repeat.
 pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
     let request = v1::PauseJobRequest { name, paused, machine: String::new() };
-    link.repeat(async |link| {
+    link.repeat(Policy::Slow, async |link| {
         let mut calls = link.agent.calls.clone();
-        let answer = long_call(&link.agent, calls.pause_job(request.clone())).await;
+        let answer = long_call(&link.agent, calls.pause_job(request.clone())).await?;
 
-        match answer.inspect_err(|_| link.is_final = true)? {
+        match answer {
             Ok(_) => Ok(()),
             Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
             Err(status) => Err(link.agent.explain(&status)),
@@ -60,7 +60,7 @@ pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Resul
     tokio::select! {
         biased;
         answer = call => Ok(answer),
-        () = Box::pin(until_silent(agent)) => Err(agent.silent()),
+        () = Box::pin(until_silent(agent)) => Err(agent.silent_for(RESTART_MAX)),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::{
     address::DEFAULT_PORT,
     calls::set_paused,
     connector::Connector,
-    link::{Link, Notice, Patience, Target, runs_under_lock},
+    link::{Link, Notice, Patience, Policy, Target, runs_under_lock},
     waits::{Awaited, Wait},
     writer::Retention,
 };
@@ -104,7 +104,7 @@ impl Client {
         holds::renew(self, name.into(), hold.into()).await
     }
 
-    /// Releases the detached lock with the id `hold`. Fails with [`Lost`](crate::ErrorKind::Lost) if it has already ended.
+    /// Releases the detached lock with the id `hold`. Fails with [`Lost`](crate::ErrorKind::Lost) if it had ended before the call.
     pub async fn release(&self, name: &str, hold: &str) -> Result<(), Error> {
         holds::release(self, name.into(), hold.into()).await
     }
@@ -118,7 +118,8 @@ impl Client {
 
     /// Returns the nodes that the agent knows. This needs no majority, but fails if the agent has not found its group.
     pub async fn members(&self) -> Result<Vec<Member>, Error> {
-        self.call(Awaited::Answer, |link| Box::pin(link.repeat(members::list))).await
+        self.call(Awaited::Answer, |link| Box::pin(link.repeat(Policy::Prompt, members::list)))
+            .await
     }
 
     /// Acquires a lock if its job is due. Call this on every machine: one runs the job, and the next takes over if that fails.

@@ -9,7 +9,9 @@ use crate::{
         ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
         v1::{self, agent_client::AgentClient},
     },
-    explanation::Explanation,
+    explanation::{Explanation, Postponed},
+    retry::Retry,
+    target::RESTART_MAX,
 };
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
@@ -73,6 +75,10 @@ pub struct Agent {
     /// Until this time, calls also wait for an agent that does not respond.
     pub waits_until: Option<Instant>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("the client has no key")]
+struct MissingKey;
 
 /// A member that an agent calls.
 #[derive(Clone, Debug)]
@@ -158,7 +164,7 @@ impl Agent {
                 "cannot serve this client; use the agent of this machine",
             );
             let reason = problem.map(|it| format!("an agent on another machine ({address}) {it}"));
-            anyhow::ensure!(is_here, Misconfigured(reason));
+            anyhow::ensure!(is_here, Misconfigured(reason.caused_by(MissingKey)));
 
             let calls =
                 handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
@@ -209,8 +215,15 @@ impl Agent {
                     "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
                      check that the agent is running"
                 );
-                NoAgent(Explanation::from(reason).after(status)).into()
+                // The pings have already waited for a machine that is unreachable.
+                let retry = if is_unreachable(status) {
+                    Retry::AfterSilence(RESTART_MAX)
+                } else {
+                    Retry::Usual
+                };
+                NoAgent(Explanation::from(reason).after(status).with_retry(retry)).into()
             }
+            Failure::RefusedForNow => Postponed(answer.with_retry(Retry::WithinLimit)).into(),
             _ => answer.into(),
         }
     }
@@ -229,11 +242,15 @@ impl Agent {
 
     /// The error for an agent that does not respond.
     pub fn silent(&self) -> NoAgent {
+        self.silent_for(ANSWER_TIMEOUT)
+    }
+
+    pub(crate) fn silent_for(&self, time: Duration) -> NoAgent {
         let reason = format!(
             "the agent at {} does not respond; check whether its process is suspended or overloaded",
             self.address
         );
-        NoAgent(reason.into())
+        NoAgent(Explanation::from(reason).with_retry(Retry::AfterSilence(time)))
     }
 }
 
@@ -248,6 +265,14 @@ pub fn is_distrust(error: &anyhow::Error) -> bool {
     let cause = Explanation::of(error).cause;
     let cause = cause.as_deref().and_then(|cause| cause.downcast_ref());
     cause.is_some_and(|cause| wraps::<Distrust>(cause) || wraps::<CredentialsError>(cause))
+}
+
+/// Whether the agent does not serve a client without a key or a certificate.
+pub fn needs_key(error: &anyhow::Error) -> bool {
+    Explanation::of(error).cause.is_some_and(|cause| {
+        let status = cause.downcast_ref::<Status>();
+        cause.is::<MissingKey>() || status.is_some_and(|it| it.code() == Code::PermissionDenied)
+    })
 }
 
 fn wraps<E: Error + 'static>(error: &io::Error) -> bool {

@@ -8,8 +8,7 @@ use crate::{
         v1::{self, Reason},
     },
     calls::POLL,
-    connection::NoAgent,
-    link::{Link, Patience},
+    link::{Link, Patience, Retry},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -71,13 +70,12 @@ pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::S
     let mut status = link.status().await?;
     while doubt_of(&status, Subject::Group).is_some_and(is_awaited) {
         sleep(POLL).await;
-        match link.status().await {
-            // An agent restarts to return to its previous group.
-            Err(error) if error.is::<NoAgent>() => link.reconnect(error).await?,
-            newer => status = newer?,
-        }
+        status = link.status().await.map_err(expect_restart)?;
     }
-
-    link.confirm();
     Ok(status)
+}
+
+/// Lets a call that waits for an agent to find its group survive its restart. An agent restarts to return to its previous group.
+pub(crate) fn expect_restart(error: anyhow::Error) -> anyhow::Error {
+    if Retry::of(&error) == Retry::Usual { Retry::Always.mark(error) } else { error }
 }

@@ -3,6 +3,7 @@
 use crate::{
     ErrorKind,
     api::{Failure, versions},
+    retry::Retry,
 };
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status, metadata::MetadataValue};
@@ -20,6 +21,8 @@ pub struct Explanation {
     pub(crate) kind: Option<ErrorKind>,
     /// This is no `source`, because commands print all sources, and the text already describes it.
     pub(crate) cause: Option<Arc<dyn Error + Send + Sync>>,
+    /// Counts only inside of [`NoAgent`] and [`Postponed`].
+    pub(crate) retry: Retry,
 }
 
 /// The agent cannot be reached. The message names the remedy.
@@ -41,7 +44,7 @@ pub struct Misconfigured(pub Explanation);
 /// The agent has not completed a request that is safe to repeat, for example because it restarts.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct Postponed(pub(crate) Explanation);
+pub struct Postponed(pub Explanation);
 
 /// A hold has ended, or was broken.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +73,7 @@ impl Explanation {
             for_program: for_program.into(),
             kind: None,
             cause: None,
+            retry: Retry::Usual,
         }
     }
 
@@ -85,6 +89,7 @@ impl Explanation {
             for_program: format!("{}: {}", outer.for_program, inner.for_program),
             kind: outer.kind.or(inner.kind),
             cause: outer.cause.or(inner.cause),
+            retry: inner.retry,
         };
 
         let parts = error
@@ -121,6 +126,10 @@ impl Explanation {
 
     pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
         Self { kind: Some(kind), ..self }
+    }
+
+    pub(crate) fn with_retry(self, retry: Retry) -> Self {
+        Self { retry, ..self }
     }
 
     pub(crate) fn caused_by(self, cause: impl Error + Send + Sync + 'static) -> Self {

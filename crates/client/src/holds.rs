@@ -5,10 +5,11 @@ use crate::{
     calls::limited_call,
     connection::{Agent, Client, Misconfigured},
     explanation::{Explanation, Lost, Postponed},
-    link::Link,
+    link::{Link, Policy, Retry},
     waits::MAY_TAKE_EFFECT,
 };
-use tonic::{Code, Status};
+use std::mem;
+use tonic::{Code, Response, Status};
 
 /// One call that changes a lock.
 #[derive(Debug)]
@@ -18,19 +19,12 @@ pub struct LockChange {
     is_uncertain: bool,
 }
 
-/// The effect of a call that arrives twice.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Repetition {
-    Harmless,
-    Harmful,
-}
-
 impl LockChange {
     pub fn named(feature: &'static str) -> Self {
         Self { feature, is_uncertain: false }
     }
 
-    /// Whether the last attempt has left, and was not refused.
+    /// Whether an attempt may have taken effect, although the call has no answer.
     pub(crate) fn is_uncertain(&self) -> bool {
         self.is_uncertain
     }
@@ -42,14 +36,24 @@ impl LockChange {
         lock: &str,
         id: &str,
     ) -> anyhow::Result<v1::Hold> {
-        let call = |mut calls: Client| async move { calls.renew(request(lock, id)).await };
-        self.run(link, Repetition::Harmless, call).await
+        let call = |mut calls: Client, _| async move { calls.renew(request(lock, id)).await };
+        self.run(link, None, call).await
     }
 
+    /// Releases a detached hold. If an earlier attempt may have done that, the end of the hold is a success.
     pub async fn release(&mut self, link: &mut Link, lock: &str, id: &str) -> anyhow::Result<()> {
-        let call = |mut calls: Client| async move { calls.release(request(lock, id)).await };
-        // A repetition would report the lock as lost.
-        self.run(link, Repetition::Harmful, call).await.map(drop)
+        let call = |mut calls: Client, is_repetition| async move {
+            match calls.release(request(lock, id)).await {
+                Err(status)
+                    if is_repetition
+                        && Failure::of(&status) == Failure::Refused(Code::NotFound) =>
+                {
+                    Ok(Response::new(v1::ReleaseResponse {}))
+                }
+                answer => answer,
+            }
+        };
+        self.run(link, Some(Retry::WithinLimit), call).await.map(drop)
     }
 
     /// Tells the holders of a lock to stop, or only the one that the request names.
@@ -58,48 +62,55 @@ impl LockChange {
         link: &mut Link,
         request: &v1::BreakRequest,
     ) -> anyhow::Result<v1::BreakResponse> {
-        let call = |mut calls: Client| async move {
+        let call = |mut calls: Client, _| async move {
             match request.holder {
                 Some(_) => calls.break_holder(request.clone()).await,
                 None => calls.r#break(request.clone()).await,
             }
         };
         // A repetition could stop the next holder.
-        self.run(link, Repetition::Harmful, call).await
+        self.run(link, Some(Retry::Never), call).await
     }
 
-    /// Repeats a call that was refused for now. If a repetition is harmless, it also repeats an uncertain one.
+    /// Repeats a call that was refused for now, and an uncertain one unless `if_uncertain` restricts that. The call
+    /// learns whether an earlier attempt may have taken effect.
     async fn run<T, F: Future<Output = Reply<T>>>(
         &mut self,
         link: &mut Link,
-        repetition: Repetition,
-        call: impl Fn(Client) -> F,
+        if_uncertain: Option<Retry>,
+        call: impl Fn(Client, bool) -> F,
     ) -> anyhow::Result<T> {
-        link.repeat_with(self, async |change, link| {
+        let ended = link.repeat_with(Policy::Prompt, self, async |change, link| {
             let answer = change.attempt(link, &call).await;
-            link.is_final |= change.is_uncertain && repetition == Repetition::Harmful;
-            answer
+            let retry = if_uncertain.filter(|_| change.is_uncertain);
+            answer.map_err(|error| match retry {
+                Some(retry) => retry.mark(error),
+                None => error,
+            })
+        });
+
+        ended.await.map_err(|error| match error.downcast_ref() {
+            Some(Postponed(reason)) if self.is_uncertain => {
+                Postponed(reason.clone().map(|it| format!("{it}; {MAY_TAKE_EFFECT}"))).into()
+            }
+            _ => error,
         })
-        .await
     }
 
     async fn attempt<T, F: Future<Output = Reply<T>>>(
         &mut self,
         link: &mut Link,
-        call: &impl Fn(Client) -> F,
+        call: &impl Fn(Client, bool) -> F,
     ) -> anyhow::Result<T> {
         require_holds(&link.status_for_locks(v1::StatusRequest::default()).await?, self.feature)?;
 
-        self.is_uncertain = true;
-        let answer = limited_call(&link.agent, call(link.agent.calls.clone())).await?;
-        answer.map(tonic::Response::into_inner).map_err(|status| {
+        let was_uncertain = mem::replace(&mut self.is_uncertain, true);
+        let answer =
+            limited_call(&link.agent, call(link.agent.calls.clone(), was_uncertain)).await?;
+        answer.map(Response::into_inner).map_err(|status| {
             let failure = Failure::of(&status);
-            self.is_uncertain = failure.is_uncertain();
-
-            if let Failure::Unknown(_) = failure {
-                let reason = Explanation::from(&status);
-                return Postponed(reason.map(|it| format!("{it}; {MAY_TAKE_EFFECT}"))).into();
-            }
+            self.is_uncertain =
+                failure.is_uncertain() || (was_uncertain && failure == Failure::RefusedForNow);
             explain(&link.agent, &status)
         })
     }

@@ -25,6 +25,7 @@
 mod client;
 #[cfg(not(feature = "internal"))]
 mod credentials;
+mod retry;
 mod target;
 mod under_lock;
 

@@ -2,6 +2,7 @@
 
 pub use crate::{
     explanation::Postponed,
+    retry::{Policy, Retry},
     target::{Patience, RESTART_MAX, Target},
     under_lock::{FENCE, runs_under_lock},
 };
@@ -11,9 +12,10 @@ use crate::{
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::Explanation,
+    retry::{Attempt, Outage, Verdict},
     under_lock::{Expired, UnderLock},
 };
-use std::{fmt, future::pending, time::Duration};
+use std::{fmt, future::pending, mem, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::{Code, Status};
 
@@ -25,10 +27,6 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A connection that is replaced when it fails.
 pub struct Link {
     pub agent: Agent,
-    /// Whether the next error ends the work, because repeating it would be wrong.
-    pub is_final: bool,
-    /// When the work has become useless, so that no outage is waited out beyond it.
-    pub(crate) expires_at: Option<Instant>,
     /// Set if the caller holds a lock, which then carries the values that it reads and changes.
     pub(crate) under_lock: Option<UnderLock>,
     connector: Connector,
@@ -37,8 +35,9 @@ pub struct Link {
     has_answered: bool,
     /// Whether the connection comes from an earlier call, and so may have ended long ago.
     is_reused: bool,
-    /// The start of the current outage.
-    lost_at: Option<Instant>,
+    /// Whether the current attempt has received an item of a stream.
+    has_progress: bool,
+    outage: Outage,
     /// Tells the user about the start and the end of an outage.
     notify: Box<dyn Fn(Notice<'_>) + Send + Sync>,
 }
@@ -59,7 +58,7 @@ impl Link {
         notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         let connector = connector.into();
-        let link = if patience == Patience::Brief {
+        let link = if patience.needs_running_agent() {
             Self::over(connector.reach(patience).await?, connector, patience, notify)
         } else {
             Self::when_running(connector, patience, notify).await?
@@ -74,22 +73,29 @@ impl Link {
         patience: Patience,
         notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
-        let mut lost_at = None;
-        let agent = match connector.reach(patience).await {
-            Err(error) if error.is::<NoAgent>() && patience.has_time() => {
-                // Only programs share connections.
-                let reason = Explanation::of(&error);
-                let reason =
-                    if connector.is_shared() { reason.for_program } else { error.to_string() };
-                notify(Notice { text: &format!("waiting: {reason}"), cause: Some(&error) });
-
-                let deadline = patience.after_loss(*lost_at.insert(Instant::now()));
-                wait_for(&connector, patience, deadline, error).await?
-            }
-            reached => reached?,
+        let mut error = match connector.reach(patience).await {
+            Ok(agent) => return Ok(Self::over(agent, connector, patience, notify)),
+            Err(error) => error,
         };
 
-        Ok(Self { lost_at, ..Self::over(agent, connector, patience, notify) })
+        let mut outage = Outage::default();
+        let attempt = Attempt::ended_by(&error, Instant::now(), false);
+        let Verdict::RepeatBy(deadline) = outage.on_failure(&attempt, Policy::Prompt, patience)
+        else {
+            return Err(error);
+        };
+
+        // Only programs share connections.
+        let reason = Explanation::of(&error);
+        let reason = if connector.is_shared() { reason.for_program } else { error.to_string() };
+        notify(Notice { text: &format!("waiting: {reason}"), cause: Some(&error) });
+
+        let Some(agent) = wait_for(&connector, patience, deadline, &mut error).await? else {
+            return Err(error);
+        };
+        let link = Self { outage, ..Self::over(agent, connector, patience, notify) };
+        link.announce_return();
+        Ok(link)
     }
 
     /// Continues with an agent that has answered before.
@@ -103,14 +109,13 @@ impl Link {
         let notify = Box::new(notify);
         Self {
             agent,
-            is_final: false,
-            expires_at: None,
             under_lock: UnderLock::inherited(),
             connector: connector.into(),
             patience,
             has_answered: true,
             is_reused: true,
-            lost_at: None,
+            has_progress: false,
+            outage: Outage::default(),
             notify,
         }
     }
@@ -124,35 +129,101 @@ impl Link {
     /// With `AsyncFnMut`, the compiler could not prove that the future of a caller is `Send`.
     pub async fn repeat<T>(
         &mut self,
+        policy: Policy,
         work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
     ) -> anyhow::Result<T> {
-        self.repeat_with(&mut (), async move |(), link| work(link).await).await
+        self.repeat_with(policy, &mut (), async move |(), link| work(link).await).await
     }
 
     /// Like [`Self::repeat`], for work that keeps a state between its attempts.
     pub async fn repeat_with<S, T>(
         &mut self,
+        policy: Policy,
         state: &mut S,
         work: impl AsyncFnOnce(&mut S, &mut Self) -> anyhow::Result<T> + Clone,
     ) -> anyhow::Result<T> {
+        let mut refusal = None;
         loop {
-            match work.clone()(state, self).await {
-                Err(error) if is_temporary(&error) && !self.is_final => {
-                    self.reconnect(error).await?;
+            let began = Instant::now();
+            let limit = self.patience.deadline().filter(|_| refusal.is_some());
+            self.has_progress = false;
+
+            let ended = tokio::select! {
+                biased;
+                ended = Box::pin(work.clone()(state, self)) => ended,
+                () = sleep_until_some(limit) => return Err(refusal.expect("only a refusal sets the limit")),
+            };
+            let error = match ended {
+                Ok(answer) => {
+                    self.outage = Outage::default();
+                    return Ok(answer);
                 }
-                ended => return ended,
-            }
+                Err(error) => error,
+            };
+
+            let cause = Box::pin(self.recover(error, began, policy)).await?;
+            refusal = Some(cause).filter(|it| policy == Policy::Prompt && it.is::<Postponed>());
         }
     }
 
-    /// Ends an outage, after a call has succeeded.
-    pub fn confirm(&mut self) {
-        if self.lost_at.take().is_some() {
-            let text = format!("connected to the agent at {}", self.agent.address);
-            (self.notify)(Notice { text: &text, cause: None });
+    /// Waits until the attempt that has ended with `cause` can be repeated, and returns the last cause of the wait.
+    /// Fails with that if the patience is over.
+    async fn recover(
+        &mut self,
+        mut cause: anyhow::Error,
+        began: Instant,
+        policy: Policy,
+    ) -> anyhow::Result<anyhow::Error> {
+        let attempt = Attempt::ended_by(&cause, began, self.has_progress);
+        let verdict = self.outage.on_failure(&attempt, policy, self.patience);
+        if attempt.retry == Retry::Never {
+            return Err(cause);
         }
+        self.connector.retire(&self.agent);
+
+        // An earlier call may have left a closed connection. The pause could use up the time limit of every call.
+        if mem::take(&mut self.is_reused)
+            && attempt.retry == Retry::Usual
+            && let Ok(agent) = self.connector.reach(self.patience).await
+        {
+            self.agent = agent;
+            return Ok(cause);
+        }
+
+        let Verdict::RepeatBy(deadline) = verdict else { return Err(cause) };
+        if !mem::replace(&mut self.outage.is_announced, true) {
+            self.announce_outage(&cause);
+        }
+
+        let Some(agent) = wait_for(&self.connector, self.patience, deadline, &mut cause).await?
+        else {
+            return Err(cause);
+        };
+        self.agent = agent;
+        if cause.is::<NoAgent>() {
+            self.outage.is_announced = false;
+            self.announce_return();
+        }
+        Ok(cause)
     }
 
+    fn announce_outage(&self, cause: &anyhow::Error) {
+        let text = if cause.is::<Postponed>() {
+            format!("trying again: {cause}")
+        } else {
+            format!("lost the agent at {}; waiting for it", self.agent.address)
+        };
+        (self.notify)(Notice { text: &text, cause: Some(cause) });
+    }
+
+    fn announce_return(&self) {
+        let text = format!("connected to the agent at {}", self.agent.address);
+        (self.notify)(Notice { text: &text, cause: None });
+    }
+}
+
+// The steps of attempts.
+impl Link {
     pub async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(v1::StatusRequest::default())).await?;
@@ -184,9 +255,13 @@ impl Link {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(request)).await;
 
-        self.is_final |= answer.is_err() && self.patience == Patience::Brief && !self.has_answered;
-        self.has_answered |= answer.is_ok();
-        let answer = answer?;
+        let answer = match answer {
+            Err(silent) if self.patience.needs_running_agent() && !self.has_answered => {
+                return Err(Retry::Never.mark(silent.into()));
+            }
+            answer => answer?,
+        };
+        self.has_answered = true;
 
         // Nothing was requested yet, so no outcome is unknown. If the agent is gone, a new connection says why.
         if answer.as_ref().is_err_and(is_closed) {
@@ -196,24 +271,17 @@ impl Link {
         Ok(self.check(answer)?.into_inner())
     }
 
-    /// Converts the error of a call that is safe to repeat, and decides whether that makes sense.
-    pub fn check<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
-        answer.map_err(|status| {
-            // The pings have already waited for a machine that is unreachable.
-            self.is_final |= self.patience == Patience::Brief && is_unreachable(&status);
-            self.agent.explain(&status)
-        })
+    /// Converts the error of a call that is safe to repeat.
+    pub fn check<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
+        answer.map_err(|status| self.agent.explain(&status))
     }
 
     /// Converts the error of a write. It is repeated only if the agent has refused it for now.
-    pub fn check_write<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
+    pub fn check_write<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| match Failure::of(&status) {
             Failure::RefusedForNow => Postponed((&status).into()).into(),
             Failure::Refused(Code::Aborted) => Expired.into(),
-            _ => {
-                self.is_final = true;
-                self.agent.explain(&status)
-            }
+            _ => Retry::Never.mark(self.agent.explain(&status)),
         })
     }
 
@@ -224,48 +292,18 @@ impl Link {
     }
 
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
-    pub fn postpone(&mut self, status: &Status) -> anyhow::Error {
-        if Failure::of(status) != Failure::Disconnected {
-            return Postponed(status.into()).into();
+    pub fn postpone(&self, status: &Status) -> anyhow::Error {
+        match Failure::of(status) {
+            Failure::Disconnected => self.agent.explain(status),
+            _ => Postponed(status.into()).into(),
         }
-
-        self.is_final |= self.patience == Patience::Brief && is_unreachable(status);
-        self.agent.explain(status)
     }
 
     /// The next item of a stream that should not end.
     pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
-        self.check(next)?.ok_or_else(|| self.agent.stopped().into())
-    }
-
-    /// Waits until the agent accepts a new connection. Fails with `cause` if it stays away.
-    pub async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
-        self.connector.retire(&self.agent);
-
-        // The pause before an attempt could use up the time limit of every call.
-        if std::mem::take(&mut self.is_reused)
-            && let Ok(agent) = Box::pin(self.connector.reach(self.patience)).await
-        {
-            self.agent = agent;
-            return Ok(());
-        }
-
-        if !self.patience.has_time() {
-            return Err(cause);
-        }
-        let lost_at = self.lost_at.unwrap_or_else(Instant::now);
-        let deadline = self.patience.after_loss(lost_at).into_iter().chain(self.expires_at).min();
-
-        if self.lost_at.replace(lost_at).is_none() {
-            let text = if cause.is::<Postponed>() {
-                format!("trying again: {cause}")
-            } else {
-                format!("lost the agent at {}; waiting for it", self.agent.address)
-            };
-            (self.notify)(Notice { text: &text, cause: Some(&cause) });
-        }
-        self.agent = wait_for(&self.connector, self.patience, deadline, cause).await?;
-        Ok(())
+        let item = self.check(next)?.ok_or_else(|| self.agent.stopped())?;
+        self.has_progress = true;
+        Ok(item)
     }
 }
 
@@ -285,35 +323,44 @@ fn is_closed(status: &Status) -> bool {
     Failure::of(status) == Failure::Disconnected && !is_unreachable(status)
 }
 
-/// Tries to connect until the deadline, and then fails with `cause`. If the agent has postponed a call and is gone
-/// since, its absence is the cause.
+/// Tries to connect until the deadline. If the agent has postponed a call and is gone since, its absence becomes the cause.
 async fn wait_for(
     connector: &Connector,
     patience: Patience,
     deadline: Option<Instant>,
-    mut cause: anyhow::Error,
-) -> anyhow::Result<Agent> {
+    cause: &mut anyhow::Error,
+) -> anyhow::Result<Option<Agent>> {
     let attempts = async {
         loop {
             sleep(RETRY_DELAY).await;
             match connector.reach(patience).await {
-                Err(error) if error.is::<NoAgent>() && cause.is::<Postponed>() => cause = error,
-                Err(error) if error.is::<NoAgent>() => {}
-                reached => return reached,
+                Ok(agent) if cause.is::<Postponed>() || responds(&agent).await => {
+                    return Ok(Some(agent));
+                }
+                Ok(closed) => connector.retire(&closed),
+                Err(error) if !error.is::<NoAgent>() => return Err(error),
+                Err(error) if cause.is::<Postponed>() => *cause = error,
+                Err(_) => {}
             }
-        }
-    };
-    let time_over = async {
-        match deadline {
-            Some(deadline) => sleep_until(deadline).await,
-            None => pending().await,
         }
     };
 
     tokio::select! {
         biased;
-        () = time_over => {}
-        reached = Box::pin(attempts) => return reached,
+        () = sleep_until_some(deadline) => Ok(None),
+        reached = Box::pin(attempts) => reached,
     }
-    Err(cause)
+}
+
+/// Waits for any answer. The system also accepts connections for an agent that is frozen.
+async fn responds(agent: &Agent) -> bool {
+    let answer = agent.calls.clone().status(v1::StatusRequest { local: true }).await;
+    !answer.is_err_and(|status| Failure::of(&status) == Failure::Disconnected)
+}
+
+async fn sleep_until_some(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => pending().await,
+    }
 }

@@ -18,7 +18,7 @@ use crate::{
     calls::long_call,
     connection::NoAgent,
     explanation::Explanation,
-    link::{Link, Patience},
+    link::Link,
 };
 
 /// The most messages in a batch, unless the consumer is slow.
@@ -73,16 +73,6 @@ impl Item {
 }
 
 /// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.
-async fn wait<T>(
-    link: &mut Link,
-    has_end: bool,
-    call: impl Future<Output = T>,
-) -> Result<T, NoAgent> {
-    if !has_end {
-        return Ok(call.await);
-    }
-
-    let answer = long_call(&link.agent, call).await;
-    link.is_final |= answer.is_err() && link.patience() != Patience::Endless;
-    answer
+async fn wait<T>(link: &Link, has_end: bool, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+    if has_end { long_call(&link.agent, call).await } else { Ok(call.await) }
 }

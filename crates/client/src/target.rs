@@ -18,6 +18,8 @@ pub struct Target {
 /// How long a client waits for an agent that is absent or does not respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
+    /// The agent has to run at the start, and its loss ends the call.
+    Once,
     /// The agent has to run at the start. The client then waits for a restart.
     Brief,
     /// The client waits for a restart, even for one that has begun before the call.
@@ -44,6 +46,11 @@ impl Patience {
         })
     }
 
+    /// Like [`Self::within`], for a command that fails at once without a time limit.
+    pub fn only_within(limit: Option<Duration>) -> Self {
+        if limit.is_some() { Self::within(limit) } else { Self::Once }
+    }
+
     /// Like [`Self::within`], for a command that reads or changes values. Its lock outlives a restart of the agent.
     pub fn for_values(limit: Option<Duration>) -> Self {
         if limit.is_none() && runs_under_lock() { Self::Restart } else { Self::within(limit) }
@@ -52,8 +59,12 @@ impl Patience {
     pub fn deadline(self) -> Option<Instant> {
         match self {
             Self::Until(deadline) => Some(deadline),
-            Self::Brief | Self::Restart | Self::Endless => None,
+            Self::Once | Self::Brief | Self::Restart | Self::Endless => None,
         }
+    }
+
+    pub(crate) fn needs_running_agent(self) -> bool {
+        matches!(self, Self::Once | Self::Brief)
     }
 
     pub(crate) fn has_time(self) -> bool {
@@ -61,9 +72,9 @@ impl Patience {
     }
 
     /// When the client gives up an agent that it has lost at this time. None if it never does.
-    pub fn after_loss(self, lost_at: Instant) -> Option<Instant> {
+    pub(crate) fn after_loss(self, lost_at: Instant) -> Option<Instant> {
         match self {
-            Self::Brief | Self::Restart => Some(lost_at + RESTART_MAX),
+            Self::Once | Self::Brief | Self::Restart => Some(lost_at + RESTART_MAX),
             Self::Until(_) | Self::Endless => self.deadline(),
         }
     }

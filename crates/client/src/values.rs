@@ -6,8 +6,8 @@ use crate::{
         v1::{self, CatchUp, Reason},
     },
     calls::{self, POLL},
-    doubt::{doubt_in, settle},
-    link::Link,
+    doubt::{doubt_in, expect_restart, settle},
+    link::{Link, Policy},
     under_lock::Exchanges,
 };
 use std::sync::Arc;
@@ -18,7 +18,8 @@ pub type Found = (Vec<v1::Value>, Option<Reason>);
 
 /// Reads values. Fails if the agent has none, but cannot know that its group has none.
 pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
-    link.repeat(async |link| attempt(link, request).await).await
+    let policy = if link.under_lock.is_some() { Policy::Slow } else { Policy::Prompt };
+    link.repeat(policy, async |link| attempt(link, request).await).await
 }
 
 async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
@@ -31,7 +32,6 @@ async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result
     if let Some(doubt) = doubt {
         anyhow::ensure!(!values.is_empty(), doubt);
     }
-    link.confirm();
     Ok((values, doubt))
 }
 
@@ -61,11 +61,8 @@ async fn first_page(
     // The rest of the time is for the answer, or for the reason why there is none.
     let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
 
+    let mut page = ask_first(link, request).await?;
     loop {
-        let page = match link.under_lock.as_ref().map(|it| Arc::clone(&it.exchanges)) {
-            Some(exchanges) => ask_under_lock(link, request, &exchanges).await?,
-            None => ask(link, request.clone()).await?,
-        };
         let is_running = page.catch_up() == CatchUp::Running
             || page.doubt.is_some_and(|it| it.wait_ms.is_some());
         let is_overdue = page.catch_up() == CatchUp::Overdue
@@ -76,9 +73,18 @@ async fn first_page(
             return Ok(page);
         }
 
-        // An agent restarts to return to its previous group.
-        link.is_final = false;
         sleep(POLL / 4).await;
+        page = ask_first(link, request).await.map_err(expect_restart)?;
+    }
+}
+
+async fn ask_first(
+    link: &mut Link,
+    request: &v1::ValuesRequest,
+) -> anyhow::Result<v1::ValuesResponse> {
+    match link.under_lock.as_ref().map(|it| Arc::clone(&it.exchanges)) {
+        Some(exchanges) => ask_under_lock(link, request, &exchanges).await,
+        None => ask(link, request.clone()).await,
     }
 }
 

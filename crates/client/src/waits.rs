@@ -9,7 +9,7 @@ use crate::{
         v1::{self, member::State},
         versions::doubt,
     },
-    calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, members, status},
+    calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, ask, members, status},
     connection::Agent,
     connector::Connector,
     link::Patience,
@@ -30,6 +30,9 @@ pub const LOCKS: &str = "ROUNDELAY_LOCKS";
 /// A call asks for the cause of its wait this long before its limit, so that the question does not extend the limit.
 const CAUSE_TIME: Duration = Duration::from_millis(500);
 
+/// The member of an observer gets this part of that time.
+const MEMBER_TIME: Duration = Duration::from_millis(400);
+
 pub(crate) const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
 const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
                      `roundelay doctor` shows which agents are missing";
@@ -42,7 +45,7 @@ const UNSAVED: &str = "the agent is still catching up with its group, or its dis
 const TOO_FEW: &str =
     "too few agents have received it; `roundelay members` shows the agents that are up";
 const SLOW_MEMBER: &str =
-    "the members have not yet confirmed it; `roundelay status` shows which one is slow";
+    "the members have not yet confirmed it; `roundelay doctor` checks each of them";
 
 /// The thing that a call waits for.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +84,10 @@ impl Awaited {
     fn is_read(self) -> bool {
         matches!(self, Self::Answer | Self::Exchange)
     }
+
+    fn needs_all_members(self) -> bool {
+        matches!(self, Self::Exchange | Self::Change | Self::Members)
+    }
 }
 
 impl Wait {
@@ -95,7 +102,18 @@ impl Wait {
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
         let Some(limit) = limit else { return work.await };
-        self.finish_or_explain(limit, work).await.map_err(|cause| self.timed_out(limit, cause))?
+        let (ended, cause) = self.race(limit, work).await;
+
+        let mut error = match ended {
+            Some(Ok(answer)) => return Ok(answer),
+            Some(Err(error)) => error,
+            None => self.timed_out(limit).into(),
+        };
+        // A pipe notices the limit itself, so that it can name its lines.
+        if let Some((TimedOut(text), cause)) = error.downcast_mut().zip(cause) {
+            *text = format!("{text}; {cause}");
+        }
+        Err(error)
     }
 
     /// Returns the result of `work`, or after the limit what it was waiting for, if the agent can tell.
@@ -104,6 +122,16 @@ impl Wait {
         limit: Duration,
         work: impl Future<Output = T>,
     ) -> Result<T, Option<String>> {
+        let (ended, cause) = self.race(limit, work).await;
+        ended.ok_or(cause)
+    }
+
+    /// Runs `work` until the limit. Shortly before that, it asks for the cause of the wait.
+    async fn race<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = T>,
+    ) -> (Option<T>, Option<String>) {
         let mut cause = None;
         let find_cause = async {
             sleep(limit.saturating_sub(CAUSE_TIME.min(limit / 4))).await;
@@ -115,8 +143,13 @@ impl Wait {
                     self.connector.target.address
                 ));
             }
-            let is_long = true;
-            cause = Box::pin(self.cause(is_long)).await;
+            let answer = Box::pin(self.ask_locally()).await;
+            cause = None;
+
+            if let Some((agent, status)) = answer {
+                let is_long = true;
+                cause = Box::pin(self.cause(&agent, status, is_long)).await;
+            }
             pending::<Infallible>().await
         };
         let ended = tokio::select! {
@@ -125,14 +158,12 @@ impl Wait {
             never = find_cause => match never {},
         };
 
-        ended.map_err(|_| cause)
+        (ended.ok(), cause)
     }
 
-    fn timed_out(&self, limit: Duration, cause: Option<String>) -> TimedOut {
-        let mut parts = vec![format!("no answer within {limit:?}")];
-        parts.extend((!self.awaited.is_read()).then(|| MAY_TAKE_EFFECT.into()));
-        parts.extend(cause);
-        TimedOut(parts.join("; "))
+    fn timed_out(&self, limit: Duration) -> TimedOut {
+        let text = format!("no answer within {limit:?}");
+        TimedOut(if self.awaited.is_read() { text } else { format!("{text}; {MAY_TAKE_EFFECT}") })
     }
 
     /// Tells the user why the call waits, and again whenever the cause changes.
@@ -142,7 +173,9 @@ impl Wait {
             let is_long = backoff.pause() > CHECK_DELAY;
             backoff.wait().await;
 
-            if let Some(cause) = self.cause(is_long).await.filter(|cause| self.is_news(cause)) {
+            let Some((agent, status)) = self.ask_locally().await else { continue };
+            let cause = self.cause(&agent, status, is_long).await;
+            if let Some(cause) = cause.filter(|cause| self.is_news(cause)) {
                 tell(cause).await;
             }
         }
@@ -153,26 +186,55 @@ impl Wait {
         std::mem::replace(&mut *told, cause.into()) != cause
     }
 
-    /// Asks the agent why the call waits. The call itself reports an agent that does not respond.
+    /// Asks a question that the agent answers without any other machine. The call itself reports an agent that is away.
+    async fn ask_locally(&self) -> Option<(Agent, v1::StatusResponse)> {
+        let agent = self.connector.reach(Patience::Brief).await.ok()?;
+        let request = v1::StatusRequest { local: true };
+
+        let status = ask(&agent, agent.calls.clone().status(request)).await.ok()?;
+        Some((agent, status))
+    }
+
+    /// Finds out why the call waits at an agent with this local status.
     ///
     /// Without a fault, only a long wait has a cause. A large message takes a few seconds anyway.
-    async fn cause(&self, is_long: bool) -> Option<String> {
-        let agent = self.connector.reach(Patience::Brief).await.ok()?;
-        let status = status(&agent).await.ok()?;
-
+    async fn cause(
+        &self,
+        agent: &Agent,
+        status: v1::StatusResponse,
+        is_long: bool,
+    ) -> Option<String> {
         let (fault, delay) = match self.awaited {
-            Awaited::Answer | Awaited::Change => (obstacle(&status), silent_members(&status)),
-            Awaited::Exchange | Awaited::Members => {
-                (obstacle(&status), silent_members(&status).or(Some(SLOW_MEMBER.into())))
+            Awaited::Answer | Awaited::Change | Awaited::Exchange | Awaited::Members => {
+                self.cause_in_group(agent, status).await
             }
             Awaited::Room if status.provisional => (None, Some(SEARCHING.into())),
-            Awaited::Room => (solitude(&agent).await, Some(publishing_delay(&status).into())),
+            Awaited::Room => (solitude(agent).await, Some(publishing_delay(&status).into())),
             Awaited::Value => (None, Some(UNSAVED.into())),
-            Awaited::Audience(nodes) => {
-                (excess_audience(&agent, nodes).await, Some(TOO_FEW.into()))
-            }
+            Awaited::Audience(nodes) => (excess_audience(agent, nodes).await, Some(TOO_FEW.into())),
         };
         fault.or(delay.filter(|_| is_long))
+    }
+
+    /// Returns the fault of the group, and the members that delay the call.
+    async fn cause_in_group(
+        &self,
+        agent: &Agent,
+        local: v1::StatusResponse,
+    ) -> (Option<String>, Option<String>) {
+        let status = match timeout(MEMBER_TIME, status(agent)).await {
+            Ok(Ok(status)) => status,
+            Err(_) if !local.through.is_empty() => return (None, no_answer(&[&local.through])),
+            Ok(Err(_)) | Err(_) => local,
+        };
+
+        let mut names = missing(&status, true);
+        if names.is_empty() && self.awaited.needs_all_members() {
+            names.extend(status.awaited_members.iter().map(String::as_str));
+        }
+
+        let is_for_members = matches!(self.awaited, Awaited::Exchange | Awaited::Members);
+        (obstacle(&status), no_answer(&names).or(is_for_members.then(|| SLOW_MEMBER.into())))
     }
 }
 
@@ -181,14 +243,9 @@ pub fn is_enclosing_lock(name: &str) -> bool {
     [LOCK, LOCKS].into_iter().flat_map(env::var).any(|locks| locks.lines().any(|it| it == name))
 }
 
-fn silent_members(status: &v1::StatusResponse) -> Option<String> {
-    let names = missing(status, true);
-    (!names.is_empty()).then(|| {
-        format!(
-            "the agent has no answer from {}; `roundelay doctor` shows why",
-            first_names(&names)
-        )
-    })
+fn no_answer(members: &[&str]) -> Option<String> {
+    let names = (!members.is_empty()).then(|| first_names(members))?;
+    Some(format!("the agent has no answer from {names}; `roundelay doctor` shows why"))
 }
 
 fn publishing_delay(status: &v1::StatusResponse) -> &'static str {

@@ -10,7 +10,8 @@ use crate::{
     boot,
     calls::{TimedOut, long_call},
     connection::{Agent, NoAgent},
-    link::{ANSWER_MARGIN, Link, Patience},
+    explanation::Explanation,
+    link::{ANSWER_MARGIN, Link, Patience, Policy, Retry},
     series::Series,
     under_lock::{CONFIRMED_LATE, Expired},
     waits::Awaited,
@@ -150,7 +151,10 @@ impl Writer {
         listener: &impl Listener,
         payload: Bytes,
     ) -> anyhow::Result<Receipt> {
-        link.repeat(async |link| {
+        let is_under_lock = self.channel.changes_value() && link.under_lock.is_some();
+        let policy = if is_under_lock { Policy::Slow } else { Policy::Open };
+
+        link.repeat(policy, async |link| {
             self.prepare(link).await?;
             self.attempt(link, listener, payload.clone()).await
         })
@@ -169,12 +173,7 @@ impl Writer {
     }
 
     /// Converts the error of a call with this many messages, and decides whether they are sent again.
-    fn check<T>(
-        &self,
-        link: &mut Link,
-        answer: Result<T, Status>,
-        count: u64,
-    ) -> anyhow::Result<T> {
+    fn check<T>(&self, link: &Link, answer: Result<T, Status>, count: u64) -> anyhow::Result<T> {
         match answer {
             Err(status) if self.series().on_failure(&status, count) => Err(link.postpone(&status)),
             answer => link.check_write(answer),
@@ -290,20 +289,17 @@ impl Writer {
 
     async fn write<T>(
         &self,
-        link: &mut Link,
+        link: &Link,
         listener: &impl Listener,
         call: impl Future<Output = Reply<T>>,
     ) -> anyhow::Result<T> {
         self.has_open_call.store(true, Ordering::Relaxed);
-        let answer = wait(&link.agent, listener, call).await;
-        let answer = answer.inspect_err(|_| link.is_final = true)?;
+        let answer = wait(&link.agent, listener, call).await?;
 
         let is_refused = answer.as_ref().is_err_and(|it| !Failure::of(it).is_uncertain());
         self.has_open_call.store(!is_refused, Ordering::Relaxed);
 
-        let answer = self.check(link, answer, 1)?;
-        link.confirm();
-        Ok(answer.into_inner())
+        Ok(self.check(link, answer, 1)?.into_inner())
     }
 }
 
@@ -327,6 +323,7 @@ async fn wait<T>(
     };
 
     answer.map_err(|silent| {
-        NoAgent(format!("{silent}; it may still deliver the message when it continues").into())
+        let reason = format!("{silent}; it may still deliver the message when it continues");
+        NoAgent(Explanation::from(reason).with_retry(Retry::Never))
     })
 }

@@ -302,6 +302,12 @@ impl Node {
         self.shared().abandoned_view.get().copied()
     }
 
+    /// Returns the members whose answers the oldest open changes of values, jobs, holds and the order lack.
+    #[doc(hidden)]
+    pub async fn awaited_members(&self) -> Vec<NodeId> {
+        self.inspect(stack::Stack::awaited_members).await
+    }
+
     /// Returns the reason, if this node has stopped by itself.
     pub fn failure(&self) -> Option<&Failure> {
         self.shared().failure.get()

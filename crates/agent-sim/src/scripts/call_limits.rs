@@ -90,10 +90,7 @@ fn call_without_a_limit_waits_as_long_as_for_a_restart() {
 
 #[test]
 fn call_without_a_limit_gives_up_a_frozen_agent() {
-    expect_times(&CALLS, Fleet::freeze, None, |call| match call {
-        Call::GetUnderLock => RESTART_MAX..=secs(100),
-        _ => RESTART_MAX..=secs(45),
-    });
+    expect_times(&CALLS, Fleet::freeze, None, |_| RESTART_MAX..=RESTART_MAX + secs(2));
 }
 
 #[test]

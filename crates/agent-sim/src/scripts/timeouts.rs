@@ -1,6 +1,6 @@
 //! A call whose time is over says what its agent has waited for.
 
-use super::{observed, on_fleet};
+use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Setup, calls, connect},
     millis, secs,
@@ -42,21 +42,49 @@ fn frozen_agent_is_named() {
 }
 
 #[test]
-fn read_under_a_lock_blames_the_members_and_changes_nothing() {
-    on_fleet(Setup::of(3), |fleet| {
-        let reader = fleet.spawn(0, async {
-            let client = connect().await;
-            let _guard = client.lock("a").await.unwrap();
-            sleep(secs(3)).await;
-            client.with_timeout(secs(1)).get("config").await.unwrap_err()
+fn read_under_a_lock_names_the_silent_member_and_changes_nothing() {
+    for (at, is_own_member) in [(0, false), (OBSERVER, false), (OBSERVER, true)] {
+        on_fleet(observed(), |fleet| {
+            let member = if at == OBSERVER { fleet.member_of(at) } else { at };
+            let frozen = if is_own_member { member } else { (member + 1) % 3 };
+
+            let reader = fleet.spawn(at, async {
+                let client = connect().await;
+                let _guard = client.lock("a").await.unwrap();
+                sleep(secs(3)).await;
+                client.with_timeout(secs(2)).get("config").await.unwrap_err()
+            });
+            fleet.wait(secs(3));
+            fleet.freeze(frozen);
+
+            let error = fleet.join(reader);
+            let text = error.to_string();
+            assert_eq!(error.kind(), ErrorKind::TimedOut);
+            assert!(text.contains(&format!("no answer from n{frozen};")), "{text}");
+            assert!(!text.contains(MAY_TAKE_EFFECT), "{text}");
         });
-        fleet.wait(secs(3));
+    }
+}
+
+#[test]
+fn changes_name_the_silent_member() {
+    on_fleet(Setup::of(3), |fleet| {
+        let hold = fleet.call(0, async |client| client.acquire("a", secs(3600)).await.unwrap());
+        fleet.runs_daily_job(0, "report");
         fleet.freeze(2);
 
-        let error = fleet.join(reader);
-        let text = error.to_string();
-        assert_eq!(error.kind(), ErrorKind::TimedOut);
-        assert!(text.contains("the members") && !text.contains(MAY_TAKE_EFFECT), "{text}");
+        let errors = fleet.call(0, async move |client| {
+            let client = client.with_timeout(secs(1));
+            let (sent, released, paused) = tokio::join!(
+                client.send("text"),
+                client.release("a", &hold.id),
+                client.pause("report")
+            );
+            [sent.unwrap_err(), released.unwrap_err(), paused.unwrap_err()]
+        });
+        for error in errors {
+            assert!(error.to_string().contains("no answer from n2;"), "{error}");
+        }
     });
 }
 

@@ -1,12 +1,12 @@
 //! A lock and its values begin and end together.
 
-use super::{OBSERVER, acquire, observed, on_fleet};
+use super::{OBSERVER, observed, on_fleet};
 use crate::{
-    fleet::{Fleet, Program, Setup, calls, connect},
+    fleet::{Fleet, Program, Setup, connect},
     millis, secs,
 };
-use roundelay_client::{Client, ErrorKind, api::v1};
-use std::{future::pending, time::Duration};
+use roundelay_client::{Client, ErrorKind};
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// The name of the lock and of its topic.
@@ -108,17 +108,16 @@ fn holder_saves_its_state_when_its_machine_shuts_down() {
     }
 }
 
-/// Acts like a command under `roundelay lock` that gets SIGTERM after a while, and is slow to stop.
+/// Acts like a service that gets SIGTERM after a while, and is slow to stop.
 async fn save_after_signal(signal_after: Duration) {
-    let mut holder = acquire(secs(4)).await;
+    let client = connect().await;
+    let guard = client.lock("service").grace(secs(4)).await.unwrap();
     sleep(signal_after).await;
-    holder.call.report_stopping();
+    guard.begin_stop();
     sleep(secs(3)).await;
 
-    let message = v1::PublishRequest { topic: NAME.into(), payload: "1".into(), ..<_>::default() };
-    let request = v1::RetainRequest { message: Some(message), under_lock: true, ..<_>::default() };
-    calls().await.unwrap().retain(request).await.unwrap();
-    holder.release(None, pending()).await;
+    client.set(NAME, "1").await.unwrap();
+    guard.release().await.unwrap();
 }
 
 #[test]

@@ -2,8 +2,16 @@
 
 use clap::{Args, ValueEnum};
 use roundelay_client::streams::subscription_name;
-use roundelay_program::args::{duration, number, path};
-use std::{ffi::OsString, path::PathBuf, time::Duration};
+use roundelay_program::{
+    Usage,
+    args::{check_path, duration, number, path},
+};
+use std::{
+    env,
+    ffi::OsString,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
 #[derive(Default, Args)]
@@ -12,9 +20,11 @@ pub(crate) struct Receive {
     #[arg(long = "as", value_name = "NAME", value_parser = subscription_name)]
     pub(crate) name: Option<String>,
 
-    /// Directory in which --as keeps its progress [default: ~/.local/state/roundelay]
-    #[arg(long, value_name = "DIR", env = "ROUNDELAY_STATE_DIR", hide_env_values = true)]
-    #[arg(value_parser = path())]
+    #[arg(long, value_name = "DIR", value_parser = path())]
+    #[arg(
+        help = "Directory in which --as keeps its progress [default: ~/.local/state/roundelay] \
+                  [env: ROUNDELAY_STATE_DIR]"
+    )]
     pub(crate) state_dir: Option<PathBuf>,
 
     /// Exit after N messages
@@ -65,4 +75,20 @@ pub(crate) enum OnFailure {
     Skip,
     /// Exit with code 1; with --as, the next start begins with this message
     Stop,
+}
+
+impl Receive {
+    /// Returns the directory that the user has chosen for `--as`. Without a name, a wrong variable stops nothing.
+    pub(crate) fn state_dir(&self) -> Result<Option<PathBuf>, Usage> {
+        const VARIABLE: &str = "ROUNDELAY_STATE_DIR";
+
+        let is_used = self.name.is_some() && self.state_dir.is_none();
+        let Some(dir) = env::var_os(VARIABLE).filter(|dir| is_used && !dir.is_empty()) else {
+            return Ok(self.state_dir.clone());
+        };
+
+        check_path(Path::new(&dir), Path::new(""))
+            .map_err(|why| Usage(format!("{VARIABLE}: {why}")))?;
+        Ok(Some(dir.into()))
+    }
 }

@@ -5,7 +5,7 @@ use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
     api::v1::{OrderWait, delivery::Kind},
     connection::{Agent, NoAgent},
-    link::{Link, Patience, Target},
+    link::{Link, Patience, Policy, Target},
     streams::{BATCH_MAX, Batch, Item, Notice, order},
     writer::{Channel, Writer},
 };
@@ -119,19 +119,21 @@ struct Session {
 
 impl Session {
     async fn read(&self, mut source: order::Source<Item>, mut link: Link) -> anyhow::Result<()> {
-        while let Err(error) = self.read_connected(&mut source, &mut link).await {
-            let address = &link.agent.address;
+        link.repeat_with(Policy::Open, &mut source, async |source, link| {
+            let Err(error) = self.read_connected(source, link).await else { return Ok(()) };
             let reason = if error.is::<NoAgent>() {
-                format!("no agent at {address} responds")
+                format!("no agent at {} responds", link.agent.address)
             } else {
                 format!("{error:#}")
             };
 
             self.is_reading.send_replace(false);
-            self.update(Update::Disconnected(reason)).await;
-            link.reconnect(error).await?;
-        }
-        Ok(())
+            self.update(Update::Disconnected(reason.clone())).await;
+
+            // The chat outlasts every failure of its agent.
+            Err(NoAgent(reason.into()).into())
+        })
+        .await
     }
 
     async fn read_connected(
@@ -206,7 +208,6 @@ impl Session {
         while let Some(text) = texts.recv().await {
             drop(self.is_reading.subscribe().wait_for(|is_reading| *is_reading).await);
 
-            link.is_final = false;
             let writer = Writer::new(Channel::Order, None);
             let sent = writer.send_one(&mut link, &(), text.into()).await.map(|it| it.number);
 

@@ -10,7 +10,7 @@ use crate::{
 };
 use roundelay_client::{
     connection::Agent,
-    link::{Link, Notice, Patience},
+    link::{Link, Notice, Patience, Policy},
     waits::{Awaited, Wait},
 };
 use roundelay_program::{Shutdown, log, output::Output};
@@ -30,6 +30,22 @@ pub(crate) async fn with_agent<T: Termination>(
 ) -> anyhow::Result<ExitCode> {
     with_output(call, Patience::within(call.timeout), async |output| {
         use_agent(call, awaited, output, async |agent| work(agent, output).await).await
+    })
+    .await
+}
+
+/// Like [`with_agent`], for work that is safe to repeat within the time limit.
+pub(crate) async fn repeat_with_agent<T: Termination>(
+    call: &Call,
+    awaited: Awaited,
+    policy: Policy,
+    work: impl AsyncFn(&Agent, &Output) -> anyhow::Result<T>,
+) -> anyhow::Result<ExitCode> {
+    with_link(call, awaited, Patience::only_within(call.timeout), async |link, output| {
+        let attempt = async |link: &mut Link| {
+            limited_call(&link.agent, Box::pin(work(&link.agent, output))).await?
+        };
+        link.repeat(policy, attempt).await
     })
     .await
 }
@@ -71,7 +87,6 @@ pub(super) async fn use_agent<T>(
     work: impl AsyncFnOnce(&Agent) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     use_link(call, awaited, Patience::within(call.timeout), output, async |link| {
-        link.confirm();
         limited_call(&link.agent, Box::pin(work(&link.agent))).await?
     })
     .await

@@ -1,6 +1,6 @@
 //! `roundelay doctor`: prints the findings of the agent.
 
-use super::calls::{self, ask, response, with_agent};
+use super::calls::{self, ask, repeat_with_agent, response};
 use crate::{
     args::client::Doctor,
     failure::error_text,
@@ -10,6 +10,7 @@ use roundelay_agent::health::{self, Facts};
 use roundelay_client::{
     api::{Reply, v1},
     connection::{Agent, Unsupported},
+    link::Policy,
     waits::Awaited,
 };
 use roundelay_program::output::Output;
@@ -20,7 +21,7 @@ use tokio::time::timeout;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(Doctor { all, call }: Doctor) -> anyhow::Result<ExitCode> {
-    with_agent(&call, Awaited::Answer, async |agent, output: &Output| {
+    repeat_with_agent(&call, Awaited::Answer, Policy::Prompt, async |agent, output: &Output| {
         // This fails sooner than the checks if the agent is frozen.
         calls::status(agent).await?;
 

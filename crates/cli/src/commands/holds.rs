@@ -1,7 +1,7 @@
 //! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
 
 use super::{
-    calls::{self, POLL, with_agent},
+    calls::{self, POLL, repeat_with_agent},
     lock_request,
     reporter::Reporter,
 };
@@ -16,8 +16,8 @@ use roundelay_client::{
     api::{obstacle::obstacle, v1},
     connection::{Agent, NoAgent},
     explanation::Lost,
-    holds::{self, LockChange, require_holds},
-    link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
+    holds::{LockChange, explain, require_holds},
+    link::{ANSWER_MARGIN, Link, Patience, Policy, Postponed, RESTART_MAX},
     waits::{Awaited, Wait},
 };
 use roundelay_program::{
@@ -29,7 +29,6 @@ use std::{
     process::ExitCode,
 };
 use tokio::time::{sleep, timeout};
-use tonic::Status;
 
 /// Runs `lock --renew` if there is an id, and `lock --detach` otherwise.
 pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
@@ -44,7 +43,10 @@ pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
 /// Shows whether holds are on, or switches them.
 pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<ExitCode> {
     let awaited = if switch.is_some() { Awaited::Change } else { Awaited::Answer };
-    with_agent(&call, awaited, async |agent, output| {
+    // `holds off` waits for the holders, so a refusal at its start says nothing about its end.
+    let policy = if switch == Some(Switch::Off) { Policy::Slow } else { Policy::Prompt };
+
+    repeat_with_agent(&call, awaited, policy, async |agent, output| {
         let mut status = calls::status(agent).await?;
         require_holds(&status, "`roundelay holds`")?;
         if switch == Some(Switch::Off) {
@@ -59,22 +61,18 @@ pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<Exit
             holds.off = false;
             holds.count = answer.get_ref().remaining;
         } else if let Some(reason) = obstacle(&status) {
-            return Err(NoAgent(format!("the state of holds is unknown: {reason}").into()).into());
+            return Err(Postponed(format!("the state of holds is unknown: {reason}").into()).into());
         }
         output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;
         Ok(())
     })
     .await
+    .map_err(as_unavailable)
 }
 
 /// Gives a call that the agent has put off the exit code of a missing agent. Code 1 would say that there is no such hold.
 pub(super) fn as_unavailable(error: anyhow::Error) -> anyhow::Error {
     if error.is::<Postponed>() { NoAgent(format!("{error:#}").into()).into() } else { error }
-}
-
-/// Converts the error of a call about holds, with the exit codes of `roundelay lock`.
-pub(super) fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
-    as_unavailable(holds::explain(agent, status))
 }
 
 /// Acquires a detached hold, and prints its id.
@@ -103,7 +101,7 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
     let limit = args.timeout.map_or(RESTART_MAX, |limit| limit + ANSWER_MARGIN);
     let wait = Wait::new(args.target.to_target(), Awaited::Change);
 
-    wait.finish_or_explain(limit, renew(args, id, reporter)).await.map_err(|cause| {
+    wait.finish_or_explain(limit, Box::pin(renew(args, id, reporter))).await.map_err(|cause| {
         let reason = cause.unwrap_or("the group has not confirmed it in time".into());
         NoAgent(format!("cannot renew the lock {}: {reason}", args.name).into())
     })?
@@ -112,10 +110,9 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
 /// Lets a hold last for its time to live again. Within `--timeout`, an interrupted renewal is repeated.
 async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<ExitCode> {
     let failure = || format!("cannot renew the lock {}", args.name);
-    let patience = Patience::within(args.timeout);
+    let patience = Patience::only_within(args.timeout);
     let link = Link::open(args.target.to_target(), patience, move |it| reporter.waiting(it.text));
     let mut link = link.await.with_context(failure)?;
-    link.is_final = args.timeout.is_none();
 
     let answer =
         LockChange::named("--renew").renew(&mut link, args.name.as_str(), &id.to_string()).await;

@@ -23,7 +23,7 @@ use handler::Handler;
 use replacements::Replacements;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     streams::{BATCH_MAX, Place, Position, order, rumors},
 };
 use roundelay_program::{Shutdown, output::Output};
@@ -74,7 +74,7 @@ impl Source<'_> {
     /// Reads from the `saved` position, which is kept at `path`.
     async fn read(
         self,
-        mut link: Link,
+        link: Link,
         saved: Option<Position>,
         path: Option<PathBuf>,
         sender: mpsc::Sender<Batch>,
@@ -82,7 +82,6 @@ impl Source<'_> {
         match self {
             Self::Rumors(args) => rumors::read(subscription(args), link, saved, sender).await,
             Self::Order(args) => {
-                link.is_final = args.once && link.patience() == Patience::Brief;
                 let options = order::Options {
                     start: args.from,
                     once: args.once.then(|| Patience::within(args.call.timeout)),
@@ -121,8 +120,11 @@ struct Command<'a> {
 
 impl<'a> Command<'a> {
     fn new(source: Source<'a>, call: &'a Call, receive: &'a Receive) -> Self {
-        let is_named = receive.name.is_some();
-        let patience = if is_named { Patience::Endless } else { Patience::within(call.timeout) };
+        let patience = match source {
+            _ if receive.name.is_some() => Patience::Endless,
+            Source::Order(args) if args.once => Patience::only_within(call.timeout),
+            _ => Patience::within(call.timeout),
+        };
         Self { source, call, receive, patience, stop: Shutdown::new() }
     }
 
@@ -220,10 +222,10 @@ impl<'a> Command<'a> {
 
     /// Connects to the agent, and opens the place of a named subscription.
     async fn open(&self, output: &Output) -> anyhow::Result<(Link, Option<Place>)> {
-        let Receive { name, state_dir, .. } = self.receive;
+        let state_dir = self.receive.state_dir()?;
         let mut link = open_link(&self.call.client.target, self.patience, output).await?;
-        let Some(name) = name else { return Ok((link, None)) };
-        let agent = link.repeat(Link::status).await?.node;
+        let Some(name) = &self.receive.name else { return Ok((link, None)) };
+        let agent = link.repeat(Policy::Prompt, Link::status).await?.node;
         // `members` has no named subscriptions.
         let subject = match self.source {
             Source::Rumors(args) => subscription(args).subject(),

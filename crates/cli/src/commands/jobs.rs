@@ -1,7 +1,7 @@
 //! `roundelay jobs`: lists, pauses and forgets jobs.
 
 use super::{
-    calls::{ask, long_call, response, with_link},
+    calls::{ask, long_call, with_link},
     show::{Scope, show},
 };
 use crate::{
@@ -13,7 +13,7 @@ use roundelay_client::{
     api::v1,
     calls::set_paused,
     connection::Agent,
-    link::{Link, Patience},
+    link::{Link, Patience, Policy, Retry},
     waits::Awaited,
 };
 use roundelay_program::output::escape;
@@ -25,24 +25,16 @@ pub(super) async fn run(
     let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
 
     if pause || resume || forget {
-        let limit = display.call.timeout;
-        return with_link(
-            &display.call,
-            Awaited::Change,
-            Patience::within(limit),
-            async |link, output| {
-                link.confirm();
-                link.is_final = limit.is_none();
-
-                let effect = if forget {
-                    long_call(&link.agent, forget_job(&link.agent, &name)).await??
-                } else {
-                    pause_job(link, &name, pause).await?
-                };
-                output.note(format!("{} {effect}", escape(&name))).await;
-                Ok(())
-            },
-        )
+        let patience = Patience::only_within(display.call.timeout);
+        return with_link(&display.call, Awaited::Change, patience, async |link, output| {
+            let effect = if forget {
+                link.repeat(Policy::Prompt, async |link| forget_job(link, &name).await).await?
+            } else {
+                pause_job(link, &name, pause).await?
+            };
+            output.note(format!("{} {effect}", escape(&name))).await;
+            Ok(())
+        })
         .await;
     }
 
@@ -79,11 +71,14 @@ async fn pause_job(link: &mut Link, name: &str, paused: bool) -> anyhow::Result<
     })
 }
 
-/// Forgets a job, and returns the effect in words.
-async fn forget_job(agent: &Agent, name: &str) -> anyhow::Result<&'static str> {
-    let reply = agent.calls.clone().forget_job(v1::ForgetJobRequest { lock: name.into() }).await;
+/// Forgets a job, and returns the effect in words. A repetition could forget a later run, so only a refusal allows one.
+async fn forget_job(link: &Link, name: &str) -> anyhow::Result<&'static str> {
+    let mut calls = link.agent.calls.clone();
+    let reply =
+        long_call(&link.agent, calls.forget_job(v1::ForgetJobRequest { lock: name.into() }));
+    let reply = reply.await.map_err(|silent| Retry::Never.mark(silent.into()))?;
 
-    response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
+    link.check_write(reply).with_context(|| format!("cannot forget {name}"))?;
     Ok(
         "is forgotten; the next `roundelay lock` runs it. With --every, that run starts a new period. For an \
         extra run, use `roundelay lock --now` instead",

@@ -1,17 +1,21 @@
 //! `roundelay resize`: shows or changes the number of members that the group keeps.
 
-use super::calls::{self, response, with_agent};
+use super::calls::{self, repeat_with_agent, response};
 use crate::{
     args::client::Resize,
     report::{AgentStatus, Answer, SizeLine},
 };
 use anyhow::{Context as _, bail};
-use roundelay_client::{api::v1, waits::Awaited};
+use roundelay_client::{
+    api::v1,
+    link::{Policy, Postponed},
+    waits::Awaited,
+};
 use std::process::ExitCode;
 
 pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
     let awaited = if size.is_some() { Awaited::Change } else { Awaited::Answer };
-    with_agent(&call, awaited, async |agent, output| {
+    repeat_with_agent(&call, awaited, Policy::Prompt, async |agent, output| {
         // The list from before the change shows who will be promoted or retire.
         let list = calls::members(agent).await?;
         let status = AgentStatus::from(calls::status(agent).await?);
@@ -20,10 +24,14 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
         }
 
         if list.view == 0 && status.view.is_some() {
-            bail!("no member of the group has answered; `roundelay doctor` shows why");
+            bail!(Postponed(
+                "no member of the group has answered; `roundelay doctor` shows why".into()
+            ));
         }
         if list.view == 0 {
-            bail!("the agent is not in a group yet; `roundelay doctor` shows why");
+            bail!(Postponed(
+                "the agent is not in a group yet; `roundelay doctor` shows why".into()
+            ));
         }
         let Some(current) = list.size else {
             let old = status.through.unwrap_or(status.node);
@@ -35,7 +43,9 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
             response(agent, reply).context("cannot resize the group")?;
         } else if !status.quorum {
             // The majority may have changed the size.
-            bail!("no majority of the group is reachable; `roundelay doctor` says what to do");
+            bail!(Postponed(
+                "no majority of the group is reachable; `roundelay doctor` says what to do".into()
+            ));
         }
 
         let line = SizeLine::new(size.unwrap_or(current.size), &list.members);

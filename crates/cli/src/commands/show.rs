@@ -16,7 +16,7 @@ use roundelay_client::{
     },
     connection::Agent,
     doubt::{Warning, doubt_of, settle},
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     waits::Awaited,
 };
 use roundelay_program::output::{Output, escape};
@@ -39,15 +39,16 @@ pub(super) async fn show(
     scope: Scope,
     read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
 ) -> anyhow::Result<ExitCode> {
-    with_link(call, Awaited::Answer, Patience::within(call.timeout), async |link, output| {
+    let patience = if *watch { Patience::within } else { Patience::only_within };
+
+    with_link(call, Awaited::Answer, patience(call.timeout), async |link, output| {
         let mut printer = Printer { scope, read, output, shown: None, warning: Warning::default() };
         if *watch {
             output.stop_when_closed();
-            return link.repeat_with(&mut printer, Printer::watch).await;
+            return link.repeat_with(Policy::Open, &mut printer, Printer::watch).await;
         }
 
-        link.is_final = call.timeout.is_none();
-        link.repeat_with(&mut printer, Printer::print_once).await
+        link.repeat_with(Policy::Prompt, &mut printer, Printer::print_once).await
     })
     .await
 }
@@ -72,10 +73,9 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 
         // The agent may refuse with a more exact reason than the doubt, if there is time for that.
         if let Some(doubt) = doubt.filter(|doubt| doubt.lacks_state()) {
-            anyhow::ensure!(link.patience() == Patience::Brief, doubt);
+            anyhow::ensure!(link.patience() == Patience::Once, doubt);
         }
         let answer = (self.read)(&link.agent).await?;
-        link.confirm();
 
         // The last known state helps the operator to recover the group.
         if !doubt.is_some_and(Reason::lacks_state) {
@@ -83,7 +83,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         }
 
         // The advice needs probes, which could use up a time limit.
-        let advises = self.scope == Scope::Members && link.patience() == Patience::Brief;
+        let advises = self.scope == Scope::Members && link.patience() == Patience::Once;
         if advises
             && self.output.is_human()
             && let Some(advice) = lost_majority(&link.agent).await?
@@ -118,7 +118,6 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
                 self.print_change(self.listing(answer, doubt.is_some())).await;
             }
 
-            link.confirm();
             sleep(POLL).await;
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{
     calls::{limited_call, with_link},
-    holds::{as_unavailable, explain},
+    holds::as_unavailable,
     jobs,
 };
 use crate::{args::client::Unlock, report::UnlockReport};
@@ -10,8 +10,8 @@ use anyhow::Context as _;
 use roundelay_client::{
     api::{user_name, v1},
     connection::Agent,
-    holds::{LockChange, unreachable_holder},
-    link::{Link, Patience},
+    holds::{LockChange, explain, unreachable_holder},
+    link::{Link, Patience, Policy},
     waits::Awaited,
 };
 use roundelay_program::output::{HolderLine, Output, Printable as _, join_with_and};
@@ -30,23 +30,19 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const STOP_POLL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
-    with_link(&call, Awaited::Change, Patience::within(call.timeout), async |link, output| {
-        link.confirm();
-        link.is_final = true;
-
+    with_link(&call, Awaited::Change, Patience::only_within(call.timeout), async |link, output| {
         let lock = name.to_string();
         let Some(id) = id else { return break_lock(link, lock, fence, output).await };
 
         let hold = id.to_string();
         let released = LockChange::named(COMMAND).release(link, &lock, &hold).await;
-        released
-            .map_err(as_unavailable)
-            .with_context(|| format!("cannot release the lock {lock}"))?;
+        released.with_context(|| format!("cannot release the lock {lock}"))?;
 
         output.report(UnlockReport::Unlocked { lock, hold }).await;
         Ok(())
     })
     .await
+    .map_err(as_unavailable)
 }
 
 /// Tells the holders to stop, waits for their commands, and reports the state of the lock.
@@ -60,15 +56,14 @@ async fn break_lock(
         v1::BreakRequest { lock: lock.clone(), by: user_name(), holder: fence, ..<_>::default() };
     let answer = LockChange::named(COMMAND).break_lock(link, &request).await;
     let v1::BreakResponse { broken, unreachable } =
-        answer.map_err(as_unavailable).with_context(|| format!("cannot break the lock {lock}"))?;
+        answer.with_context(|| format!("cannot break the lock {lock}"))?;
 
-    let agent = &link.agent;
     let holders = lines(broken);
     let unreachable = lines(unreachable);
     let machines = join_with_and(unreachable.iter().map(|holder| &holder.member));
     let is_complete = unreachable.is_empty();
     if holders.is_empty() && is_complete {
-        return report_nothing_broken(agent, lock, fence, output).await;
+        return report_nothing_broken(link, lock, fence, output).await;
     }
 
     let report =
@@ -76,21 +71,21 @@ async fn break_lock(
     output.report(report).await;
 
     anyhow::ensure!(is_complete, unreachable_holder(&lock, &machines));
-    let outcome = wait_for_commands(agent, lock, &holders).await;
+    let outcome = wait_for_commands(link, lock, &holders).await;
     output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
     Ok(())
 }
 
 /// Says that there is no such holder, once that is certain. Nobody can tell a command on a lost member to stop.
 async fn report_nothing_broken(
-    agent: &Agent,
+    link: &mut Link,
     lock: String,
     fence: Option<u64>,
     output: &Output,
 ) -> anyhow::Result<()> {
-    check_not_a_job(agent, &lock).await?;
+    check_not_a_job(&link.agent, &lock).await?;
 
-    let state = wait_for_commands(agent, lock.clone(), &[]).await?;
+    let state = wait_for_commands(link, lock.clone(), &[]).await?;
     if let UnlockReport::AfterBreak { unlisted_ms: Some(_), .. } = state {
         anyhow::bail!("cannot break the lock {lock}: {}", state.describe());
     }
@@ -117,7 +112,7 @@ async fn check_not_a_job(agent: &Agent, name: &str) -> anyhow::Result<()> {
 
 /// Waits until the commands among the `broken` holders have released the lock, or the time is over.
 async fn wait_for_commands(
-    agent: &Agent,
+    link: &mut Link,
     lock: String,
     broken: &[HolderLine],
 ) -> anyhow::Result<UnlockReport> {
@@ -125,13 +120,12 @@ async fn wait_for_commands(
         let is_same = |it: &HolderLine| it.fence == holder.fence;
         holder.broken_by.is_some() || broken.iter().any(is_same)
     };
-    let mut calls = agent.calls.clone();
     let started = Instant::now();
 
     loop {
-        let reply =
-            limited_call(agent, calls.holders(v1::HoldersRequest { lock: lock.clone() })).await?;
-        let answer = reply.map_err(|status| explain(agent, &status))?.into_inner();
+        let answer = link
+            .repeat(Policy::Prompt, async |link| read_holders(&link.agent, &lock).await)
+            .await?;
         let silent = answer.silent;
         let (remaining, next): (Vec<_>, Vec<_>) =
             lines(answer.holders).into_iter().partition(is_broken);
@@ -154,6 +148,12 @@ async fn wait_for_commands(
         }
         sleep(STOP_POLL).await;
     }
+}
+
+async fn read_holders(agent: &Agent, lock: &str) -> anyhow::Result<v1::HoldersResponse> {
+    let request = v1::HoldersRequest { lock: lock.into() };
+    let reply = limited_call(agent, agent.calls.clone().holders(request)).await?;
+    Ok(reply.map_err(|status| explain(agent, &status))?.into_inner())
 }
 
 fn lines(holders: Vec<v1::LockHolder>) -> Vec<HolderLine> {

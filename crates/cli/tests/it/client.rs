@@ -25,7 +25,11 @@ fn example_leads_and_follows_through_a_restart() {
     thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let client = runtime.block_on(Client::connect_to(&address))?;
-        runtime.block_on(leader::run(client, |line| drop(sender.send(line))))
+        runtime.block_on(leader::run(
+            client,
+            |line| drop(sender.send(line)),
+            std::future::pending::<()>(),
+        ))
     });
     let expect = |text| {
         let line = lines.recv_timeout(secs(60)).unwrap();

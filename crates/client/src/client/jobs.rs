@@ -7,7 +7,7 @@ use crate::{
     calls::ask,
     connection::Misconfigured,
     doubt::{doubt_of, settle},
-    link::Link,
+    link::{Link, Policy},
     locking::NotRun,
 };
 use futures_util::future::BoxFuture;
@@ -186,7 +186,7 @@ pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec
 }
 
 async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
-    link.repeat(async |link| attempt(link, name).await).await
+    link.repeat(Policy::Prompt, async |link| attempt(link, name).await).await
 }
 
 async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {

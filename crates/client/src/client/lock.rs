@@ -14,7 +14,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::{
-    sync::{oneshot, watch},
+    sync::{Notify, oneshot, watch},
     task::JoinHandle,
 };
 
@@ -38,6 +38,7 @@ pub struct Guard {
     granted: v1::Granted,
     due: Option<Box<v1::Due>>,
     state: watch::Sender<State>,
+    stopping: Arc<Notify>,
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
@@ -155,9 +156,11 @@ impl Guard {
             registration: Arc::downgrade(&registration),
         });
         let (exit_code, ended) = oneshot::channel();
+        let stopping = Arc::default();
 
-        let task = tokio::spawn(hold(holder, Reporter(state.clone()), ended));
-        Self { granted, due, state, exit_code, task, _registration: registration }
+        let task =
+            tokio::spawn(hold(holder, Reporter(state.clone()), Arc::clone(&stopping), ended));
+        Self { granted, due, state, stopping, exit_code, task, _registration: registration }
     }
 
     /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
@@ -214,6 +217,14 @@ impl Guard {
         }
     }
 
+    /// Tells the agent that the work has begun to stop. Call this on SIGTERM.
+    ///
+    /// If the whole machine shuts down, the agent then waits for the release, for two seconds or a longer
+    /// [`grace`](LockBuilder::grace). The work can save its state meanwhile. Work that goes on keeps its lock.
+    pub fn begin_stop(&self) {
+        self.stopping.notify_one();
+    }
+
     /// Releases the lock, and waits briefly for the agent to confirm that. Fails if the lock was lost before.
     pub async fn release(self) -> Result<(), Error> {
         self.end(None).await.map(drop)
@@ -241,6 +252,7 @@ impl Guard {
 async fn hold(
     mut holder: Holder,
     reporter: Reporter,
+    stopping: Arc<Notify>,
     mut ended: oneshot::Receiver<Option<u8>>,
 ) -> Option<String> {
     let exit_code = loop {
@@ -257,6 +269,7 @@ async fn hold(
         tokio::select! {
             biased;
             () = holder.changed() => {}
+            () = stopping.notified() => holder.call.report_stopping(),
             exit_code = &mut ended => break exit_code.ok().flatten(),
             () = boot::sleep_until(stop_at), if is_held => {}
         }

@@ -947,6 +947,10 @@ pub struct StatusResponse {
     /// Set while the machine of the agent is unfit to vote.
     #[prost(message, optional, tag = "39")]
     pub unfit: ::core::option::Option<Unfitness>,
+    /// The members whose answers the oldest open changes of values, jobs, holds and the order lack. Any member can be
+    /// listed for a moment. Not set for a local request, nor by version 0.1.5 and earlier.
+    #[prost(string, repeated, tag = "40")]
+    pub awaited_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How the majority stands, in words for people. The words may change in any release.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

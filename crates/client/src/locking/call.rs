@@ -12,7 +12,7 @@ use crate::{
     },
     connection::{Agent, NoAgent},
     connector::Connector,
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     presence::Presence,
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -251,7 +251,7 @@ impl LockCall {
             // The link only replaces a shared connection that has ended. Any other failure leads back here.
             let no_wait = Patience::within(Some(Duration::ZERO));
             let mut link = Link::when_running(connector, no_wait, |_| {}).await?;
-            let status = link.repeat(greet).await?;
+            let status = link.repeat(Policy::Prompt, greet).await?;
 
             // An earlier version would take the request for a new one.
             anyhow::ensure!(

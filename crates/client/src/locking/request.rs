@@ -17,7 +17,7 @@ use crate::{
     connection::{Agent, Misconfigured, NoAgent},
     connector::Connector,
     explanation::{Explanation, Postponed},
-    link::{ANSWER_MARGIN, Link, Notice, Patience, is_temporary},
+    link::{ANSWER_MARGIN, Link, Notice, Patience, Policy, is_temporary},
     waits::{Awaited, Wait},
 };
 use roundelay::{
@@ -34,7 +34,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tonic::{Code, Status};
 
 /// The reason why a call does not run its job.
@@ -163,9 +163,9 @@ impl<W: Waiter> Request<W> {
     {
         let mut link = self.open().await?;
         let left = self.limit.map(|limit| limit.saturating_sub(self.waited()));
-        link.expires_at = Patience::within(left).deadline();
+        let policy = Patience::within(left).deadline().map_or(Policy::Open, Policy::OpenUntil);
 
-        let ended = link.repeat(async |link| {
+        let ended = link.repeat(policy, async |link| {
             let status = self.check_agent(link).await?;
             if self.attempts.load(Ordering::Relaxed) == 0 {
                 self.waiter.on_status(status);
@@ -199,27 +199,19 @@ impl<W: Waiter> Request<W> {
     /// Waits for an attempt, unless the agent stays frozen.
     async fn watch<T>(
         &self,
-        link: &mut Link,
+        link: &Link,
         attempt: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
-        let asked = Instant::now();
         let explain = async {
             sleep(CHECK_DELAY).await;
             self.waiter.on_delay(&link.agent).await;
             pending().await
         };
-        let answer = tokio::select! {
+        tokio::select! {
             biased;
-            answer = long_call(&link.agent, attempt) => answer,
+            answer = long_call(&link.agent, attempt) => answer?,
             never = explain => never,
-        };
-
-        // The agent has accepted the request in between, so a failure begins a new outage.
-        if asked.elapsed() >= CHECK_DELAY {
-            link.confirm();
         }
-        link.is_final |= answer.is_err() || self.wait_ms() == Some(0);
-        answer?
     }
 
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.

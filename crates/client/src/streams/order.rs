@@ -13,7 +13,7 @@ use crate::{
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
     history::{Reader, Step, Verdict},
-    link::{Link, Patience, RETRY_DELAY},
+    link::{Link, Patience, Policy, RETRY_DELAY, Retry},
 };
 use futures_util::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
@@ -64,6 +64,8 @@ pub struct Source<I> {
     end: Option<u64>,
     /// Whether the open call is of no further use.
     must_reopen: bool,
+    /// Version 0.1 does not report where its stream begins.
+    cannot_resume: bool,
     has_warned_of_restore: bool,
     /// The reason why the agent may not get new messages, and since when.
     problem: Option<(String, Instant)>,
@@ -83,6 +85,7 @@ impl<I: From<Item>> Source<I> {
             reader,
             end: None,
             must_reopen: false,
+            cannot_resume: false,
             has_warned_of_restore: false,
             problem: None,
             warning: Warning::default(),
@@ -93,7 +96,7 @@ impl<I: From<Item>> Source<I> {
 
     /// Reads until the end, also across restarts of the agent.
     pub async fn read(mut self, mut link: Link) -> anyhow::Result<()> {
-        link.repeat_with(&mut self, Self::attempt).await
+        link.repeat_with(Policy::Open, &mut self, Self::attempt).await
     }
 
     /// Reads until the end, or until the connection fails.
@@ -102,7 +105,8 @@ impl<I: From<Item>> Source<I> {
         loop {
             self.prepare(link).await?;
             let order = self.open(link).await?;
-            self.follow(order, link).await?;
+            let ended = self.follow(order, link).await;
+            ended.map_err(|it| if self.cannot_resume { Retry::Never.mark(it) } else { it })?;
 
             if !self.must_reopen {
                 return Ok(());
@@ -116,7 +120,6 @@ impl<I: From<Item>> Source<I> {
         // A position means nothing without its group.
         if self.options.place.is_some() || self.reader.position().is_some() {
             while self.on_status(&link.status().await?)? == Verdict::Wait {
-                link.confirm();
                 self.send_items().await?;
                 sleep(RETRY_DELAY).await;
             }
@@ -166,10 +169,8 @@ impl<I: From<Item>> Source<I> {
         if from == 0 {
             self.reader = Reader::new(first.filter(|first| *first > 0), None);
         }
-        // Version 0.1 does not report where its stream begins, so the reader cannot resume.
-        link.is_final |= first.is_none() && self.reader.position().is_none();
+        self.cannot_resume |= first.is_none() && self.reader.position().is_none();
 
-        link.confirm();
         self.send_items().await?;
         self.send_batch().await?;
         Ok(order.map_ok(|it| stream::iter(it.into_events().map(Ok))).try_flatten().boxed())

@@ -14,7 +14,7 @@ use crate::{
     connection::{Misconfigured, NoAgent},
     doubt::{doubt_of, settle},
     explanation::Explanation,
-    link::{Link, Patience},
+    link::{Link, Patience, Policy, Retry},
 };
 use std::{
     collections::BTreeSet,
@@ -78,7 +78,7 @@ pub async fn read<I: From<Item>>(
     }
     source.doubt.wants_earlier = source.options.start.is_some() || source.options.once;
 
-    link.repeat_with(&mut source, Source::attempt).await
+    link.repeat_with(Policy::Open, &mut source, Source::attempt).await
 }
 
 struct Source<I> {
@@ -124,10 +124,11 @@ impl<I: From<Item>> Source<I> {
         let mut calls = link.agent.calls.clone();
         let answer = wait(link, once, calls.listen(request.clone())).await?;
         if answer.as_ref().is_err_and(|error| Failure::of(error) == Failure::Unsupported) {
-            return read_without_cursor(link, &request, is_named, &self.batches).await;
+            // A new connection would repeat messages.
+            let ended = read_without_cursor(link, &request, is_named, &self.batches).await;
+            return ended.map_err(|error| Retry::Never.mark(error));
         }
         let mut events = link.check(answer)?.into_inner();
-        link.confirm();
 
         let mut is_first = true;
         let mut is_group_checked = once;
@@ -220,14 +221,13 @@ fn add_values(
     rumors
 }
 
-/// Reads from an agent of version 0.1. Reconnecting would repeat messages, so errors are final.
+/// Reads from an agent of version 0.1.
 async fn read_without_cursor<I: From<Item>>(
     link: &mut Link,
     request: &v1::ListenRequest,
     is_named: bool,
     batches: &mpsc::Sender<Batch<I>>,
 ) -> anyhow::Result<()> {
-    link.is_final = true;
     if is_named || request.start.is_some() {
         let address = &link.agent.address;
         let options = Explanation::either("--as, --since and --last", "`name`, `since` and `last`");

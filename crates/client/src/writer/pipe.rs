@@ -8,7 +8,7 @@ use crate::{
     api::{Failure, v1},
     calls::{TimedOut, status},
     connection::{Agent, NoAgent},
-    link::{Link, Patience},
+    link::{Link, Patience, Policy, Retry},
 };
 use bytes::Bytes;
 use futures_util::{
@@ -51,14 +51,14 @@ impl Writer {
         self.series().may_have_expired = true;
 
         // A refusal should not wait for the first line.
-        link.repeat(async |link| self.prepare(link).await).await?;
+        link.repeat(Policy::Prompt, async |link| self.prepare(link).await).await?;
 
         let time_over = self.time_over(link.patience());
         let sending = async {
             loop {
                 self.backlog.first().await;
                 if let Err(error) =
-                    link.repeat(async |link| self.stream(link, listener).await).await
+                    link.repeat(Policy::Open, async |link| self.stream(link, listener).await).await
                 {
                     return error;
                 }
@@ -101,11 +101,8 @@ impl Writer {
             ended = self.read_answers(link, listener, answers, &mut unconfirmed) => ended,
             never = self.backlog.forward(batches) => match never {},
         };
-        let status = ended.inspect_err(|_| {
-            // A frozen agent may never pass its lines on.
-            self.backlog.note_lost(unconfirmed.count);
-            link.is_final = true;
-        })?;
+        // A frozen agent may never pass its lines on.
+        let status = ended.inspect_err(|_| self.backlog.note_lost(unconfirmed.count))?;
         if unconfirmed.may_be_lost(Failure::of(&status)) {
             self.backlog.note_lost(unconfirmed.count);
             anyhow::bail!(LOST);
@@ -120,7 +117,7 @@ impl Writer {
 
         let is_refused = !Failure::of(&status).is_uncertain();
         let failed = self.check(link, Err(status), under_way);
-        if is_refused || !link.is_final {
+        if is_refused || failed.as_ref().is_err_and(|error| Retry::of(error) != Retry::Never) {
             self.backlog.take_back();
         }
         failed
@@ -183,7 +180,7 @@ impl Writer {
     /// Passes on the answer for each line. Returns the error that ends the call.
     async fn read_answers(
         &self,
-        link: &mut Link,
+        link: &Link,
         listener: &impl Listener,
         mut answers: Answers,
         unconfirmed: &mut Unconfirmed,
@@ -203,7 +200,6 @@ impl Writer {
                 },
                 Err(silent) = Box::pin(watching) => return Err(silent),
             };
-            link.confirm();
             unconfirmed.update(&answered);
 
             let mut receipts = answered.receipts;

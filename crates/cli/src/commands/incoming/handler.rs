@@ -11,6 +11,7 @@ use crate::{
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
+use futures_util::future::OptionFuture;
 use roundelay_program::{
     Shutdown, Usage,
     output::{Output, to_json},
@@ -153,8 +154,13 @@ impl<'a> Handler<'a> {
                     Outcome::Stopped
                 });
             }
-            if timeout(pause, self.stop.requested()).await.is_ok() {
-                return Ok(Outcome::Stopped);
+
+            // A newer value ends the pause, and the next turn skips this one.
+            let value = item.rumor().filter(|_| may_be_skipped);
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = self.stop.requested() => return Ok(Outcome::Stopped),
+                Some(()) = OptionFuture::from(value.map(|it| replacements.wait_for(it))) => {}
             }
             (attempt, pause) = (attempt + 1, RETRY_DELAY_MAX.min(2 * pause));
         }

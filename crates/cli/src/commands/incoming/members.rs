@@ -7,7 +7,7 @@ use crate::{
 };
 use roundelay_client::{
     api::{Failure, v1},
-    link::Link,
+    link::{Link, Policy},
 };
 use roundelay_program::output::PeerState;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use tokio::{sync::mpsc, time::sleep};
 type Known = BTreeMap<String, MemberLine>;
 
 pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
-    link.repeat_with(&mut Known::new(), async |known, link| {
+    link.repeat_with(Policy::Open, &mut Known::new(), async |known, link| {
         loop {
             if let Some(members) = member_list(link).await? {
                 let items: Vec<_> = changes(known, members).map(Item::Member).collect();
@@ -32,7 +32,7 @@ pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow
 }
 
 /// The member list, or None while the agent is outside its group and knows little about others.
-async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
+async fn member_list(link: &Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
     let mut calls = link.agent.calls.clone();
     let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
     if let Err(error) = &answer
@@ -42,7 +42,6 @@ async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>>
         return Ok(None);
     }
     let v1::MembersResponse { view, members, .. } = link.check(answer)?.into_inner();
-    link.confirm();
     Ok((view > 0).then(|| members.into_iter().map(MemberLine::from).collect()))
 }
 

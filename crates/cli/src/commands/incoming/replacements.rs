@@ -13,7 +13,7 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
-use tokio::sync::OnceCell;
+use tokio::{sync::OnceCell, time::sleep};
 
 /// How long the subscriber skips towards a value before it asks again. A restarted agent may have lost that value.
 const AWAITED_MAX: Duration = Duration::from_secs(1);
@@ -62,6 +62,16 @@ impl Replacements {
         // A repeated change has a newer version, too, but subscribers skip it.
         let is_newer = current.version > value.version && current.payload != value.payload;
         is_newer.then(|| Replacement::Value(current.into()))
+    }
+
+    /// Waits until a change follows this value or removal. Never returns for a plain message.
+    pub(super) async fn wait_for(&self, value: &v1::Rumor) {
+        loop {
+            sleep(AWAITED_MAX).await;
+            if self.find(value).await.is_some() {
+                return;
+            }
+        }
     }
 
     /// Drops the answers of the agent, because a handler has taken its time since.

@@ -6,7 +6,7 @@ use crate::{
     api::v1::listen_request::Start,
     client::{log, millis},
     connection::Misconfigured,
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
     waits::{Awaited, Wait},
 };
@@ -185,7 +185,8 @@ impl Setup {
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
-        let agent = self.client.link().await?.repeat(Link::local_status).await?.node;
+        let agent =
+            self.client.link().await?.repeat(Policy::Prompt, Link::local_status).await?.node;
 
         let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
         let link = Link::open(self.client.calls.target.clone(), patience, log).await?;
