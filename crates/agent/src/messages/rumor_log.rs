@@ -9,6 +9,7 @@ mod stored;
 pub(crate) use entry::{
     AGE_MAX, Entry, Now, Retention, ms_before, time_of, with_stamp, with_version,
 };
+pub(crate) use history::{SequenceSets, Since, Undated};
 pub(crate) use run::Run;
 pub(crate) use stored::Stored;
 

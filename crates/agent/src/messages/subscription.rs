@@ -1,23 +1,25 @@
 //! Streams rumors to subscribers. `Listen` reads the rumor log and moves a cursor through it.
 
+mod end;
 mod gaps;
 mod start;
 mod values;
 
 use super::rumor_log::{Entry, Now, RumorLog, Run, Stored, time_of, with_stamp};
+use end::End;
 use futures_util::{Stream, StreamExt as _, stream};
 use gaps::{Gaps, Withheld};
 use rangemap::RangeSet;
 use roundelay::{InstanceId, Node, Topic};
 use roundelay_client::api::{
     cursor::{Cursor, instance_bytes},
-    invalid, topic,
+    invalid, refused, topic,
     v1::{
         self, CatchUp,
         listen_request::{Start, Topics},
     },
 };
-use start::{Beginning, Sequences};
+use start::{Beginning, Period, Sequences};
 use std::{
     collections::{BTreeMap, VecDeque},
     mem::take,
@@ -25,7 +27,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::timeout;
-use tonic::Status;
+use tonic::{Code, Status};
 use values::Tracking;
 
 /// The size limit of an event with several rumors, in bytes.
@@ -46,6 +48,9 @@ const INSTANCES_MAX: usize = 1024;
 /// After this time, a restarted agent knows every instance whose rumors are still retained.
 const CATCH_UP_MS: u64 = 600_000;
 
+const FORGOTTEN_END: &str = "the agent no longer knows all messages that it had when this reader began, so the \
+                             output is incomplete; a group forgets its published messages when all of its agents stop";
+
 /// The events for a subscriber, until the node stops.
 pub(crate) async fn listen(
     log: &RumorLog,
@@ -61,6 +66,10 @@ pub(crate) async fn listen(
 
     // The agent may stop before it has caught up, to return to its previous group. The client then calls again.
     subscription.is_complete = wants_earlier && log.borrow().has_ended;
+    if !subscription.is_complete && !subscription.knows_end(&log.borrow()) {
+        return Err(refused(Code::OutOfRange, FORGOTTEN_END));
+    }
+
     let first = (!subscription.is_complete)
         .then(|| subscription.take_event(&log.borrow(), Now::read().boot_ms));
 
@@ -136,8 +145,8 @@ struct Subscription {
     unwanted: Sequences,
     /// The next entry to examine after those.
     next: u64,
-    /// The entry at which the call ends, if it does.
-    end: Option<u64>,
+    /// Set if the call ends.
+    end: Option<End>,
     is_complete: bool,
     /// The last change of a value that was examined. None if the subscriber takes values for ordinary messages.
     last_change: Option<u64>,
@@ -183,17 +192,32 @@ struct Waiting {
 
 impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now: Now) -> Result<Self, Status> {
-        let v1::ListenRequest { topics, start, fifo, batch, values, once, tracks_values, blocks } =
-            request;
-        let is_period = matches!(start, Some(Start::SinceMs(_)));
-        let Beginning { mut cursor, backlog, unwanted, next, since_ms } =
+        let v1::ListenRequest {
+            topics,
+            start,
+            fifo,
+            batch,
+            values,
+            once,
+            tracks_values,
+            blocks,
+            end,
+        } = request;
+        let wants_earlier = once || !matches!(start, None | Some(Start::Last(0)));
+        let Beginning { mut cursor, backlog, unwanted, next, period } =
             start::find(start, once, topics.as_ref(), log, now)?;
 
         let tracking = (values && tracks_values).then(|| Tracking::new(&mut cursor, log));
-        let is_incomplete = is_period
-            && since_ms
-                .is_some_and(|since| !log.is_whole_since(since, topics.as_ref(), now.boot_ms));
-        let withheld = since_ms.filter(|_| log.catch_up != CatchUp::Complete).map(Withheld::since);
+        let end = once.then(|| End::new(&end, &cursor, log)).transpose()?;
+        let lacks_some = |it: &Period| !log.is_whole(it.since(), topics.as_ref(), now.boot_ms);
+        let event = v1::ListenEvent {
+            is_incomplete: wants_earlier && period.as_ref().is_some_and(lacks_some),
+            end: end.as_ref().map(End::encode).unwrap_or_default(),
+            ..<_>::default()
+        };
+
+        let is_resuming = period.is_none();
+        let withheld = period.filter(|_| log.catch_up != CatchUp::Complete).map(Withheld::during);
 
         Ok(Self {
             topics,
@@ -205,11 +229,11 @@ impl Subscription {
             unwanted,
             next,
             withheld,
-            event: v1::ListenEvent { is_incomplete, ..<_>::default() },
-            end: once.then(|| log.end()),
+            event,
+            end,
             last_change: values.then_some(0),
             tracking,
-            is_resuming: since_ms.is_none(),
+            is_resuming,
             started_ms: now.boot_ms,
             ..Self::default()
         })
@@ -226,8 +250,7 @@ impl Subscription {
         let mut steps = STEP_MAX;
         self.examine_backlog(&mut steps, log);
         if self.backlog.is_empty() {
-            let end = self.end.unwrap_or(log.end());
-            self.next = self.examine_entries(self.next..end, &mut steps, log);
+            self.next = self.examine_entries(self.next..self.end_in(log), &mut steps, log);
         }
 
         let mut waiting = take(&mut self.waiting);
@@ -279,7 +302,15 @@ impl Subscription {
     }
 
     fn has_entries(&self, log: &Stored) -> bool {
-        !self.backlog.is_empty() || self.next < self.end.unwrap_or(log.end())
+        !self.backlog.is_empty() || self.next < self.end_in(log)
+    }
+
+    fn end_in(&self, log: &Stored) -> u64 {
+        self.end.as_ref().map_or(log.end(), |end| end.number)
+    }
+
+    fn knows_end(&self, log: &Stored) -> bool {
+        self.end.as_ref().is_none_or(|end| end.is_known(&self.cursor, log))
     }
 
     /// Whether an event becomes due without a change of the log.
@@ -335,6 +366,10 @@ impl Subscription {
     /// Handles the first entries of a run, and returns them. None if they have to wait for the next event.
     fn examine<'a>(&mut self, run: Run<'a>, log: &Stored) -> Option<Run<'a>> {
         let (instance, sequences) = run.first.place();
+        let (run, is_before_end) = match &self.end {
+            Some(end) => run.first_part(end.sequences_of(instance)),
+            None => (run, true),
+        };
         let is_too_old = self
             .cursor
             .since_ms
@@ -346,6 +381,8 @@ impl Subscription {
         let (run, is_passed) = run.first_part(passed);
         if is_passed {
             self.recall_copy(run.first, log);
+        } else if !is_before_end {
+            // It is left for the next run of the reader.
         } else if !is_wanted {
             passed.insert(run.sequences());
             self.has_moved = true;
@@ -485,5 +522,7 @@ fn is_wanted(topics: Option<&Topics>, topic: &Topic) -> bool {
     topics.is_none_or(|topics| topics.matches(topic.as_str()))
 }
 
+#[cfg(test)]
+mod model;
 #[cfg(test)]
 mod tests;

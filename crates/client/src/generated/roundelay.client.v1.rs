@@ -1539,6 +1539,10 @@ pub struct ListenRequest {
     /// Let one Rumor carry several messages, which is faster for the lines of a pipe. Version 0.1.4 ignores this.
     #[prost(bool, tag = "12")]
     pub blocks: bool,
+    /// With "once" and a cursor: the "end" of the first event of the interrupted call, so that this one ends with the same
+    /// messages. The call fails with OUT_OF_RANGE if the agent no longer knows them. Version 0.1.5 ignores this.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub end: ::prost::bytes::Bytes,
     /// Not set: all topics.
     #[prost(oneof = "listen_request::Topics", tags = "1, 2, 8")]
     pub topics: ::core::option::Option<listen_request::Topics>,
@@ -1603,17 +1607,21 @@ pub struct ListenEvent {
     /// and without any value may only have forgotten them. Cursors of version 0.1.2 lack the topics that a removal needs.
     #[prost(uint64, tag = "6")]
     pub kept_values: u64,
-    /// Set in the first event of a call with "since_ms" if messages of that period may no longer be stored.
+    /// Set in the first event of a call without a cursor if messages on its topics may no longer be stored: since the time
+    /// of "since_ms", or after the first message of "last" or "once". Version 0.1.5 sets it only for "since_ms".
     #[prost(bool, tag = "7")]
     pub is_incomplete: bool,
+    /// Opaque. Set in the first event of a call with "once", except by version 0.1.5 and earlier.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub end: ::prost::bytes::Bytes,
 }
-/// Messages that the subscriber has not received and that are no longer stored. Their topics are unknown.
+/// Messages that the subscriber has not received and that are no longer stored. They may be on its topics.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Gap {
     /// Name of the node that published them.
     #[prost(string, tag = "1")]
     pub origin: ::prost::alloc::string::String,
-    /// Upper limit of their number: messages on all topics count, and a large message counts once per 60 KiB.
+    /// Upper limit of their number: messages on other topics may count, and a large message counts once per 60 KiB.
     #[prost(uint64, tag = "2")]
     pub count: u64,
 }

@@ -3,7 +3,7 @@
 use super::{
     copies::{Copies, Place},
     entry::{AGE_MAX, Entry, Now, Origin, StoredBlock, ms_before, time_of},
-    history::History,
+    history::{History, SequenceSets, Since, Undated},
     run::Run,
 };
 use bytes::Bytes;
@@ -187,30 +187,38 @@ impl Stored {
         run.first.stamp().id.is_some_and(|id| self.copies.has_any(id, run.count))
     }
 
-    /// Whether a message is gone that may be on these topics, and that is known to be published since this time.
-    pub(crate) fn has_lost_since(&self, since_ms: i64, topics: Option<&Topics>) -> bool {
-        self.history.has_any_since(since_ms, topics)
+    /// Returns the messages that are gone since the beginning of a reader, and that may be on its topics.
+    pub(crate) fn lost(
+        &self,
+        since: Since<'_>,
+        topics: Option<&Topics>,
+        undated: Undated,
+    ) -> SequenceSets {
+        let mut lost = self.history.since(since, topics, undated);
+
+        // The history may have joined ranges across messages that are still stored.
+        lost.retain(|instance, ranges| {
+            *ranges = ranges.intersection(&self.streams[instance].gone).collect();
+            !ranges.is_empty()
+        });
+        lost
     }
 
-    /// Whether the log has all messages on these topics since this time, as far as the agent knows of them.
-    pub(crate) fn is_whole_since(
-        &self,
-        since_ms: i64,
-        topics: Option<&Topics>,
-        now_ms: u64,
-    ) -> bool {
+    /// Whether the log has all messages on these topics since the beginning of a reader, as far as the agent knows of them.
+    pub(crate) fn is_whole(&self, since: Since<'_>, topics: Option<&Topics>, now_ms: u64) -> bool {
+        let lacks = |undated| !self.lost(since, topics, undated).is_empty();
+
         // The other agents have dropped an undated message for its age, or to make room for newer ones. In the second
         // case, those fill their stores but for the size of that message, and this agent has fetched them.
-        let may_have_expired = since_ms < ms_before(now_ms, AGE_MAX.as_millis() as u64);
+        let may_have_expired = since.ms < Some(ms_before(now_ms, AGE_MAX.as_millis() as u64));
         let may_be_displaced = || {
-            let newer = self.blocks.iter().filter(|block| block.published_ms() >= since_ms);
+            let newer = self.blocks.iter().filter(|block| Some(block.published_ms()) >= since.ms);
             newer.map(StoredBlock::bytes).sum::<usize>()
                 >= published_bytes(BYTES_MAX - RUMOR_BYTES_MAX)
         };
 
-        let lacks_undated =
-            self.history.undated >= Some(since_ms) && (may_have_expired || may_be_displaced());
-        !lacks_undated && !self.has_lost_since(since_ms, topics)
+        let lacks_undated = lacks(Undated::Included) && (may_have_expired || may_be_displaced());
+        !lacks_undated && !lacks(Undated::Excluded)
     }
 
     /// Notes that no further rumor of this instance up to `last` arrives.
@@ -232,12 +240,8 @@ impl Stored {
             latest.start > stream.first_recent || self.catch_up == v1::CatchUp::Complete;
 
         let published_ms = self.latest_time_before(instance, latest.end, now);
-        if is_recent {
-            self.history.note_on_any_topic(published_ms);
-        } else {
-            self.history.undated = self.history.undated.max(Some(published_ms));
-        }
         self.losses += lost.len() as u64;
+        self.history.note_on_any_topic(instance, lost, published_ms, is_recent);
     }
 
     /// The latest time at which an instance can have published the rumors before this one.
@@ -286,7 +290,6 @@ impl Stored {
 
     fn discard(&mut self, block: &StoredBlock) {
         self.dropped += block.topic.messages();
-        self.history.note(&block.topic, block.published_ms());
         if let Some(id) = block.first().stamp().id {
             self.copies.remove(id, block.numbers());
         }
@@ -297,14 +300,19 @@ impl Stored {
             self.topic_bytes.remove(&block.topic);
         }
 
-        if let Some(stream) = self.streams.get_mut(&block.origin.instance) {
+        let instance = block.origin.instance;
+        if let Some(stream) = self.streams.get_mut(&instance) {
             stream.gone.insert(block.sequences());
+            self.history.note(&block.topic, instance, block.sequences(), block.published_ms());
         }
     }
 
     fn stream(&mut self, instance: InstanceId, name: impl FnOnce() -> String) -> &mut Stream {
         if self.streams.len() >= STREAMS_MAX && !self.streams.contains_key(&instance) {
-            self.streams.extract_if(.., |_, stream| stream.is_expired()).next();
+            let expired = self.streams.extract_if(.., |_, stream| stream.is_expired()).next();
+            if let Some((instance, _)) = expired {
+                self.history.forget(instance);
+            }
         }
 
         self.streams.entry(instance).or_insert_with(|| Stream {

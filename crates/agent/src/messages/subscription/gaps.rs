@@ -1,8 +1,9 @@
 //! Tells a subscriber of the messages that it can no longer get.
 
-use super::Subscription;
-use crate::messages::rumor_log::Stored;
+use super::{Subscription, start::Period};
+use crate::messages::rumor_log::{SequenceSets, Since, Stored, Undated};
 use bytes::Bytes;
+use rangemap::RangeSet;
 use roundelay::InstanceId;
 use std::{collections::BTreeMap, ops::Range};
 
@@ -15,15 +16,14 @@ pub(super) struct Gaps(pub(super) BTreeMap<String, u64>);
 /// That agent still learns of messages that have expired long ago, which no new subscriber misses. So the subscription
 /// withholds its gaps until the log shows whether it lacks messages from the time that the subscriber has asked for.
 pub(super) struct Withheld {
-    /// The beginning of that time, as in `StoredBlock::published_ms`.
-    since_ms: i64,
+    period: Period,
     gaps: Gaps,
     sequences: Vec<(InstanceId, Range<u64>)>,
 }
 
 impl Withheld {
-    pub(super) fn since(since_ms: i64) -> Self {
-        Self { since_ms, gaps: Gaps::default(), sequences: Vec::new() }
+    pub(super) fn during(period: Period) -> Self {
+        Self { period, gaps: Gaps::default(), sequences: Vec::new() }
     }
 }
 
@@ -42,37 +42,64 @@ impl Gaps {
 }
 
 impl Subscription {
-    /// Reports the rumors that are gone and that the subscriber has not passed.
+    /// Passes the rumors that are gone, and reports those that the subscriber may have wanted.
     pub(super) fn find_gaps(&mut self, log: &Stored) {
         self.losses = Some(log.losses);
         self.dropped = log.dropped;
 
-        for (instance, stream) in &log.streams {
-            let missed: Vec<_> = stream
-                .gone
-                .iter()
-                .flat_map(|gone| self.skip(*instance, gone.clone(), log))
-                .collect();
+        let unpassed = self.unpassed_gone(log);
+        if !unpassed.is_empty() {
+            let since = Since { passed: &self.cursor.passed, ms: None };
+            let lost = log.lost(since, self.topics.as_ref(), Undated::Included);
 
-            if let Some(withheld) = &mut self.withheld {
-                withheld.gaps.add(&stream.origin.name, &missed);
-                withheld.sequences.extend(missed.into_iter().map(|range| (*instance, range)));
-            } else {
-                self.gaps.add(&stream.origin.name, &missed);
+            for (instance, gone) in unpassed {
+                let wanted = lost.get(&instance).map(|lost| lost.intersection(&gone).collect());
+                self.note_gap(instance, wanted.unwrap_or_default(), log);
+                self.passed(instance, log).extend(gone);
             }
         }
 
+        let topics = self.topics.as_ref();
         let lacks_recent =
-            |it: &mut Withheld| log.has_lost_since(it.since_ms, self.topics.as_ref());
+            |it: &mut Withheld| !log.lost(it.period.since(), topics, Undated::Excluded).is_empty();
         if let Some(withheld) = self.withheld.take_if(lacks_recent) {
             self.report(withheld);
+        }
+    }
+
+    /// Returns the rumors before the end of the call that are gone, and that the cursor has not passed.
+    fn unpassed_gone(&mut self, log: &Stored) -> SequenceSets {
+        let mut unpassed = SequenceSets::new();
+        for (instance, stream) in &log.streams {
+            let Some(last) = stream.gone.last() else { continue };
+            let passed = self.passed_before(*instance, last.end, log);
+            let mut gone: RangeSet<u64> =
+                stream.gone.iter().flat_map(|it| passed.gaps(it)).collect();
+
+            if let Some(end) = &self.end {
+                gone = gone.intersection(end.sequences_of(*instance)).collect();
+            }
+            if !gone.is_empty() {
+                unpassed.insert(*instance, gone);
+            }
+        }
+        unpassed
+    }
+
+    fn note_gap(&mut self, instance: InstanceId, missed: Vec<Range<u64>>, log: &Stored) {
+        let origin = &log.streams[&instance].origin.name;
+        if let Some(withheld) = &mut self.withheld {
+            withheld.gaps.add(origin, &missed);
+            withheld.sequences.extend(missed.into_iter().map(|range| (instance, range)));
+        } else {
+            self.gaps.add(origin, &missed);
         }
     }
 
     /// Reports or forgets the withheld gaps, when the agent has all that it can get.
     pub(super) fn settle_gaps(&mut self, log: &Stored) {
         let Some(withheld) = self.withheld.take() else { return };
-        if !log.is_whole_since(withheld.since_ms, self.topics.as_ref(), self.started_ms) {
+        if !log.is_whole(withheld.period.since(), self.topics.as_ref(), self.started_ms) {
             self.report(withheld);
         }
     }

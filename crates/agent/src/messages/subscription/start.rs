@@ -1,7 +1,7 @@
 //! Finds the messages with which a subscription begins. It examines blocks, not lines.
 
 use super::{JUMPS_MAX, is_wanted};
-use crate::messages::rumor_log::{Now, Run, Stored, ms_before};
+use crate::messages::rumor_log::{Now, Run, SequenceSets, Since, Stored, ms_before};
 use rangemap::RangeSet;
 use roundelay::InstanceId;
 use roundelay_client::api::{
@@ -14,6 +14,7 @@ use roundelay_client::api::{
 };
 use std::{
     collections::{BTreeMap, VecDeque},
+    iter,
     ops::Range,
 };
 use tonic::Status;
@@ -31,8 +32,22 @@ pub(super) struct Beginning {
     pub(super) unwanted: Sequences,
     /// The first entry that the cursor may not have passed.
     pub(super) next: u64,
-    /// The time from which a new subscriber wants all messages, as in `StoredBlock::published_ms`.
-    pub(super) since_ms: Option<i64>,
+    /// None if the subscriber resumes.
+    pub(super) period: Option<Period>,
+}
+
+/// The messages that a new subscriber wants: all from a time on, or from its first one.
+pub(super) struct Period {
+    /// The time, as in `StoredBlock::published_ms`.
+    ms: i64,
+    /// The sequence numbers before the first message. The lines of a pipe can have the same time.
+    earlier: SequenceSets,
+}
+
+impl Period {
+    pub(super) fn since(&self) -> Since<'_> {
+        Since { passed: &self.earlier, ms: Some(self.ms) }
+    }
 }
 
 pub(super) fn find(
@@ -45,6 +60,7 @@ pub(super) fn find(
     let wanted = log.runs().filter(|run| is_wanted(topics, run.first.topic()));
     let is_original = |run: &Run<'_>| !run.first.block.is_repetition;
 
+    let is_timed = matches!(start, Some(Start::SinceMs(_)));
     let (earlier, age_ms) = match start {
         Some(Start::Cursor(bytes)) => {
             let reason = "the cursor is invalid; pass the cursor of an event unchanged";
@@ -71,8 +87,14 @@ pub(super) fn find(
         .then(|| fetched.fold(now.wall_ms.saturating_sub(age_ms), u64::min));
 
     let published = earlier.iter().map(|run| run.first.block.published_ms());
-    let since_ms = Some(published.fold(ms_before(now.boot_ms, age_ms), i64::min));
-    Ok(Beginning { next: log.end(), since_ms, ..Beginning::before(&earlier, cursor, topics, log) })
+    let first = earlier.first().filter(|_| !is_timed).map(|run| run.first.place());
+    let before_first =
+        first.map(|(instance, first)| (instance, iter::once(0..first.start.max(1)).collect()));
+    let period = Some(Period {
+        ms: published.fold(ms_before(now.boot_ms, age_ms), i64::min),
+        earlier: before_first.into_iter().collect(),
+    });
+    Ok(Beginning { next: log.end(), period, ..Beginning::before(&earlier, cursor, topics, log) })
 }
 
 impl Beginning {
@@ -109,7 +131,7 @@ impl Beginning {
         }
 
         let backlog = joined(backlog.iter().map(|run| run.numbers()));
-        Self { cursor, backlog, unwanted: sequences(others), next: 0, since_ms: None }
+        Self { cursor, backlog, unwanted: sequences(others), next: 0, period: None }
     }
 }
 

@@ -118,7 +118,7 @@ fn busy_topic_does_not_displace_a_quiet_one() {
     }
     log.add(rumor(3282, "news"), at(0));
 
-    assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 1 2 3282");
+    assert_eq!(read(&mut slow, &log, 0), "1 2 3282");
     assert_eq!(read(&mut subscribe(&log, Some(Start::Last(2)), 0), &log, 0), "2 3282");
 }
 
