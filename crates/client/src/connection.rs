@@ -260,6 +260,12 @@ pub fn is_unreachable(status: &Status) -> bool {
     causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
 }
 
+/// Whether a call has found its connection closed, and so has never left. Tonic says that only in words.
+pub(crate) fn is_unsent(status: &Status) -> bool {
+    Failure::of(status) == Failure::Disconnected
+        && status.message().starts_with("Service was not ready")
+}
+
 /// Whether an attempt to connect has failed because of the key or the certificate of either side.
 pub fn is_distrust(error: &anyhow::Error) -> bool {
     let cause = Explanation::of(error).cause;

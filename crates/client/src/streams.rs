@@ -18,7 +18,7 @@ use crate::{
     calls::long_call,
     connection::NoAgent,
     explanation::Explanation,
-    link::Link,
+    link::{Link, Retry},
 };
 
 /// The most messages in a batch, unless the consumer is slow.
@@ -70,6 +70,11 @@ impl Item {
     fn warning(problem: impl std::fmt::Display) -> Self {
         Self::Notice(Notice::Warning(format!("warning: {problem}")))
     }
+}
+
+/// The error for a reader whose end the agent cannot reach any more. The rest would look complete.
+fn forgotten_end(reason: &str) -> anyhow::Error {
+    NoAgent(Explanation::from(reason).with_retry(Retry::Never)).into()
 }
 
 /// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.

@@ -9,7 +9,7 @@ use crate::{
     api::{Failure, Reply, v1},
     boot,
     calls::{TimedOut, long_call},
-    connection::{Agent, NoAgent},
+    connection::{Agent, NoAgent, is_unsent},
     explanation::Explanation,
     link::{ANSWER_MARGIN, Link, Patience, Policy, Retry},
     series::Series,
@@ -295,6 +295,10 @@ impl Writer {
     ) -> anyhow::Result<T> {
         self.has_open_call.store(true, Ordering::Relaxed);
         let answer = wait(&link.agent, listener, call).await?;
+        if answer.as_ref().is_err_and(is_unsent) {
+            self.has_open_call.store(false, Ordering::Relaxed);
+            return Err(link.agent.stopped().into());
+        }
 
         let is_refused = answer.as_ref().is_err_and(|it| !Failure::of(it).is_uncertain());
         self.has_open_call.store(!is_refused, Ordering::Relaxed);

@@ -1,11 +1,11 @@
-//! A subscriber that starts together with its agent gets each message, or hears that it is missing.
+//! A reader gets each message, or hears that it is missing.
 
 use super::on_fleet;
 use crate::{
     fleet::{Fleet, Program, Setup, TINY_STORES, connect},
     secs,
 };
-use roundelay_client::Event;
+use roundelay_client::{Error, ErrorKind, Event};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -73,5 +73,44 @@ fn early_subscriber_hears_of_a_burst_that_its_agent_has_missed() {
 
         let (messages, reports) = fleet.join(subscriber);
         assert!(messages < BURST && reports > 0, "{messages} messages, {reports} reports");
+    });
+}
+
+/// Starts a slow reader with `once`, and restarts its agent. Returns the number of its messages.
+fn read_once_across_a_restart(fleet: &mut Fleet) -> Result<usize, Error> {
+    // The connection must not have room for all of them.
+    fleet.call(0, async |client| {
+        for _ in 0..12 {
+            client.publish("log", vec![0; 600 << 10]).await.unwrap();
+        }
+    });
+    let reader = fleet.spawn(0, async {
+        let mut stream = connect().await.subscribe("log").once().await?;
+        sleep(secs(20)).await;
+
+        let mut count = 0;
+        while let Some(event) = stream.next().await? {
+            count += usize::from(matches!(event, Event::Message(_)));
+        }
+        Ok(count)
+    });
+
+    fleet.wait(secs(5));
+    fleet.kill(0);
+    fleet.start(0);
+    fleet.wait(secs(5));
+    publish(fleet, 0, 3);
+    fleet.join(reader)
+}
+
+#[test]
+fn reader_keeps_its_first_end_across_a_restart() {
+    on_fleet(Setup::of(3), |fleet| assert_eq!(read_once_across_a_restart(fleet), Ok(12)));
+}
+
+#[test]
+fn reader_fails_if_its_agent_has_forgotten_its_end() {
+    on_fleet(Setup::of(1), |fleet| {
+        assert_eq!(read_once_across_a_restart(fleet).unwrap_err().kind(), ErrorKind::Unavailable);
     });
 }

@@ -191,12 +191,10 @@ fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
     on_fleet(Setup { has_key: false, ..Setup::of(4) }, |fleet| {
         fleet.starve(2);
         fleet.wait(secs(10));
-        fleet.slow_down_disk(2, secs(4));
+        fleet.slow_down_disk(2, secs(60));
 
-        for _ in 0..8 {
-            fleet.time_job(0);
-        }
-        assert!(!fleet.has_member(2));
+        let _writer = fleet.spawn(0, async { connect().await.set("motd", "new").await });
+        assert!(fleet.run_until(secs(50), |fleet| !fleet.has_member(2)));
     });
 }
 

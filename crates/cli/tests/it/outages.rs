@@ -20,6 +20,9 @@ const CALLS: [(&str, &str); 9] = [
     ("locks taken $LIMIT", "held by web1"),
 ];
 
+/// The other commands that are safe to repeat.
+const REPEATED: [(&str, &str); 3] = [("top --once", "web"), ("resize", "members"), ("holds", "on")];
+
 /// An agent, and the group around it.
 struct Walk {
     group: Group,
@@ -73,6 +76,7 @@ impl Walk {
         self.starting();
         self.restarting();
         self.frozen();
+        self.killed_during_calls();
         self.without_majority();
         self.gone();
     }
@@ -140,7 +144,31 @@ impl Walk {
         }
     }
 
+    fn killed_during_calls(&mut self) {
+        let id = self.group.ok(0, "lock reboot --ttl 1h --detach");
+        let unlock = format!("unlock reboot {}", id.trim());
+
+        self.group[self.index].signal("STOP");
+        let lines = REPEATED.into_iter().chain([(unlock.as_str(), "reboot")]);
+        let calls: Vec<_> =
+            lines.map(|(line, text)| (self.spawn(&format!("{line} --timeout 2m")), text)).collect();
+        thread::sleep(secs(1));
+
+        self.group.kill(&[self.index]);
+        for (call, _) in &calls {
+            call.wait_stderr("waiting");
+        }
+        self.start_agent();
+
+        for (call, text) in calls {
+            call.pipe("").prints(0, text);
+        }
+        self.group.ok(0, "lock reboot --timeout 1m -- true");
+    }
+
     fn without_majority(&mut self) {
+        let id = self.group.wait_ok(MEMBER, "lock kept --ttl 1h --detach");
+        let unlock = format!("unlock kept {}", id.trim());
         self.group.wait_ok(MEMBER, "send ready");
         let mut followers = ["deliveries --from 1", "locks --watch"].map(|line| self.spawn(line));
         for follower in &mut followers {
@@ -163,6 +191,10 @@ impl Walk {
         self.spawn("get config").pipe("").prints(0, "still").reports(0, "out of date");
         self.spawn("get unknown").pipe("").reports(1, "out of date");
 
+        self.spawn(&format!("{unlock} --timeout 1s")).pipe("").reports(3, "majority");
+
+        let releaser = self.spawn(&format!("{unlock} --timeout 2m"));
+        releaser.wait_stderr("trying again");
         let sender = self.spawn("send late");
         let mut stopped = self.spawn("send stopped --unknown-exit-code 9");
         stopped.wait_stderr("majority");
@@ -172,6 +204,7 @@ impl Walk {
         sender.wait_stderr("majority");
         (0..2).for_each(|index| _ = self.group.start(index, FLAGS));
         sender.pipe("").ok();
+        releaser.pipe("").ok();
         for follower in &followers {
             follower.wait_stderr("up to date");
         }

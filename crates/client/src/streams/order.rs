@@ -1,6 +1,6 @@
 //! Reads totally ordered messages from the agent. [`Reader`] decides what they mean.
 
-use super::{Batch, Item, Notice, Position, wait};
+use super::{Batch, Item, Notice, Position, forgotten_end, wait};
 use crate::{
     api::{
         FROM,
@@ -12,7 +12,7 @@ use crate::{
     calls::CHECK_DELAY,
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
-    history::{Reader, Step, Verdict},
+    history::{Lag, Reader, Step, Verdict},
     link::{Link, Patience, Policy, RETRY_DELAY, Retry},
 };
 use futures_util::{
@@ -37,6 +37,8 @@ const BATCH_BYTES: usize = 1 << 20;
 
 const SILENT: &str = "the agent does not respond, so later messages may be missing; check whether its process is \
                       suspended or overloaded";
+const FORGOTTEN_END: &str = "the agent no longer has all messages that it had when this reader began, so the output \
+                             is incomplete; its group was replaced, or restored from a backup";
 
 /// The events of one call, with each message on its own.
 type Order = BoxStream<'static, Result<Kind, Status>>;
@@ -57,11 +59,18 @@ pub struct Options {
 
 /// Reads the order into batches. Each call to the agent begins with an empty one.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Source<I> {
     options: Options,
     reader: Reader,
     /// The last position for `once`.
     end: Option<u64>,
+    /// Follows an agent that has not reached that position again.
+    end_lag: Lag,
+    /// The last position that the open call has returned.
+    received: u64,
+    /// Whether the consumer has got a message or a gap.
+    has_output: bool,
     /// Whether the open call is of no further use.
     must_reopen: bool,
     /// Version 0.1 does not report where its stream begins.
@@ -84,6 +93,9 @@ impl<I: From<Item>> Source<I> {
             options,
             reader,
             end: None,
+            end_lag: Lag::default(),
+            received: 0,
+            has_output: false,
             must_reopen: false,
             cannot_resume: false,
             has_warned_of_restore: false,
@@ -102,6 +114,7 @@ impl<I: From<Item>> Source<I> {
     /// Reads until the end, or until the connection fails.
     pub async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
         self.reader.on_connected();
+        self.end_lag = Lag::default();
         loop {
             self.prepare(link).await?;
             let order = self.open(link).await?;
@@ -148,6 +161,7 @@ impl<I: From<Item>> Source<I> {
 
     async fn open(&mut self, link: &mut Link) -> anyhow::Result<Order> {
         self.must_reopen = false;
+        self.received = 0;
         let from = self.reader.open();
         let mut calls = link.agent.calls.clone();
         let answer = wait(
@@ -159,7 +173,7 @@ impl<I: From<Item>> Source<I> {
         let (metadata, order, _) = link.check(answer)?.into_parts();
 
         // The end would never come if the agent has dropped its messages since. An open call reports that itself.
-        if let Some(end) = self.end
+        if let Some(end) = self.end.filter(|_| !self.has_output)
             && current_position(&link.local_status().await?) < end
         {
             self.reopen();
@@ -206,12 +220,13 @@ impl<I: From<Item>> Source<I> {
         order: &mut Order,
         link: &mut Link,
     ) -> anyhow::Result<()> {
-        let outlives_group = self.options.resets || self.options.place.is_some();
+        let checks_group =
+            self.options.resets || self.options.place.is_some() || self.fixed_end().is_some();
         let ready = std::iter::from_fn(|| order.try_next().now_or_never());
         let mut bytes = 0;
 
         for next in [first].into_iter().chain(ready).take(self.options.batch_max as usize) {
-            if outlives_group && next.as_ref().is_err_and(|it| it.code() == Code::Aborted) {
+            if checks_group && next.as_ref().is_err_and(|it| it.code() == Code::Aborted) {
                 self.reopen();
                 break;
             }
@@ -223,7 +238,11 @@ impl<I: From<Item>> Source<I> {
                 )));
             }
 
-            match self.reader.on_delivery(kind) {
+            self.received = kind.positions().1;
+            let step = self.reader.on_delivery(kind);
+            self.has_output |= matches!(step, Step::Deliver(_) | Step::Unproven(_));
+
+            match step {
                 Step::Deliver(Kind::Message(message)) => {
                     bytes += message.payload.len();
                     self.items.push(Item::Message(message));
@@ -257,7 +276,11 @@ impl<I: From<Item>> Source<I> {
         link: &Link,
     ) -> anyhow::Result<Duration> {
         match status {
-            Some(Ok(status)) => _ = self.on_status(&status)?,
+            Some(Ok(status)) => {
+                // Newer messages may have overtaken the status.
+                let position = status.position.max(self.received);
+                self.on_status(&v1::StatusResponse { position, ..status })?;
+            }
             // The call reports a lost connection.
             Some(Err(_)) => {}
             None if self.options.once.is_some() => anyhow::bail!(link.agent.silent()),
@@ -274,6 +297,9 @@ impl<I: From<Item>> Source<I> {
         let now = boot::now();
         let verdict = self.reader.on_status(status, now);
         match verdict {
+            Verdict::Replaced if self.fixed_end().is_some() && !self.options.resets => {
+                return Err(forgotten_end(FORGOTTEN_END));
+            }
             Verdict::Replaced => self.announce_reset(),
             Verdict::Restored if self.options.resets => {
                 self.reset();
@@ -282,6 +308,12 @@ impl<I: From<Item>> Source<I> {
             Verdict::Restored => self.on_shorter_order(status.position)?,
             Verdict::Behind if self.reader.suspects_restore(now) => {
                 self.on_shorter_order(status.position)?;
+            }
+            Verdict::Own
+                if let Some(end) = self.fixed_end()
+                    && self.end_lag.on_status(status, end, now) == Verdict::Restored =>
+            {
+                return Err(forgotten_end(FORGOTTEN_END));
             }
             Verdict::Wait | Verdict::Own | Verdict::Behind => {}
         }
@@ -332,12 +364,18 @@ impl<I: From<Item>> Source<I> {
     fn announce_reset(&mut self) {
         self.items.push(Item::Notice(Notice::Reset));
         self.has_warned_of_restore = false;
+        self.has_output = false;
         self.reopen();
     }
 
     fn reopen(&mut self) {
         self.must_reopen = true;
-        self.end = None;
+        self.end = self.fixed_end();
+    }
+
+    /// Returns the end, once the consumer has a part of the messages before it. Until then, a later end is as good.
+    fn fixed_end(&self) -> Option<u64> {
+        self.end.filter(|_| self.has_output)
     }
 
     fn is_call_over(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Reads published messages from the agent.
 
-use super::{Batch, Item, Notice, Position, ledger::Ledger, position::decode, wait};
+use super::{Batch, Item, Notice, Position, forgotten_end, ledger::Ledger, position::decode, wait};
 use crate::{
     ErrorKind,
     api::{
@@ -16,11 +16,13 @@ use crate::{
     explanation::Explanation,
     link::{Link, Patience, Policy, Retry},
 };
+use bytes::Bytes;
 use std::{
     collections::BTreeSet,
     mem::{replace, take},
 };
 use tokio::sync::mpsc;
+use tonic::{Code, Status};
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
 const INCOMPLETE: &str =
@@ -70,8 +72,13 @@ pub async fn read<I: From<Item>>(
     saved: Option<Position>,
     batches: mpsc::Sender<Batch<I>>,
 ) -> anyhow::Result<()> {
-    let mut source =
-        Source { options, received: Ledger::default(), doubt: Doubt::default(), batches };
+    let mut source = Source {
+        options,
+        end: Bytes::new(),
+        received: Ledger::default(),
+        doubt: Doubt::default(),
+        batches,
+    };
     if let Some(Position::Cursor(cursor)) = saved {
         source.received = Ledger::take_from(&mut decode(&cursor)?);
         source.options.start = Some(Start::Cursor(cursor));
@@ -84,6 +91,8 @@ pub async fn read<I: From<Item>>(
 struct Source<I> {
     /// Its start moves with each event.
     options: Options,
+    /// The end for `once`, as the first call has fixed it.
+    end: Bytes,
     received: Ledger,
     doubt: Doubt,
     batches: mpsc::Sender<Batch<I>>,
@@ -107,7 +116,26 @@ impl<I: From<Item>> Source<I> {
             values: true,
             tracks_values: true,
             blocks: true,
+            end: self.end.clone(),
         })
+    }
+
+    async fn on_refusal(
+        &self,
+        status: &Status,
+        link: &mut Link,
+        request: &v1::ListenRequest,
+    ) -> anyhow::Result<()> {
+        match Failure::of(status) {
+            Failure::Unsupported => {
+                // A new connection would repeat messages.
+                let ended =
+                    read_without_cursor(link, request, self.options.is_named, &self.batches);
+                ended.await.map_err(|error| Retry::Never.mark(error))
+            }
+            Failure::Refused(Code::OutOfRange) => Err(forgotten_end(status.message())),
+            _ => Err(link.agent.explain(status)),
+        }
     }
 
     async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
@@ -122,13 +150,10 @@ impl<I: From<Item>> Source<I> {
         }
 
         let mut calls = link.agent.calls.clone();
-        let answer = wait(link, once, calls.listen(request.clone())).await?;
-        if answer.as_ref().is_err_and(|error| Failure::of(error) == Failure::Unsupported) {
-            // A new connection would repeat messages.
-            let ended = read_without_cursor(link, &request, is_named, &self.batches).await;
-            return ended.map_err(|error| Retry::Never.mark(error));
-        }
-        let mut events = link.check(answer)?.into_inner();
+        let mut events = match wait(link, once, calls.listen(request.clone())).await? {
+            Ok(events) => events.into_inner(),
+            Err(status) => return self.on_refusal(&status, link, &request).await,
+        };
 
         let mut is_first = true;
         let mut is_group_checked = once;
@@ -142,6 +167,7 @@ impl<I: From<Item>> Source<I> {
             if is_first {
                 // The agent names the topics of a place that an earlier version has saved.
                 self.received.shorten(&mut decode(&event.cursor)?);
+                self.end = event.end.clone();
             }
 
             let mut items = Vec::from_iter(self.doubt.check(&event, once)?);

@@ -206,6 +206,11 @@ impl Consumer<'_> {
             }
             notice => self.output.report_aside(Item::Notice(notice).into_report(false)).await,
         }
+
+        // The next save passes a gap for good.
+        if self.place.is_some() {
+            self.output.is_written().await;
+        }
     }
 }
 

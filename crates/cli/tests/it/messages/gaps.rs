@@ -19,3 +19,20 @@ fn period_that_is_not_stored_whole_is_only_a_warning() {
     let quiet = group.run(0, "subscribe quiet --since 1h --once");
     assert!(!quiet.prints(0, "kept").stderr.contains(WARNING));
 }
+
+#[test]
+fn named_reader_hears_only_of_gaps_on_its_own_topic() {
+    let group = agents(1, 0);
+    group.dir.write("large", vec![b'x'; 44 << 20]);
+    let quiet = "subscribe quiet --once --as quiet --raw";
+    let busy = "subscribe log --once --as busy --save saved";
+    for line in [quiet, busy, "publish quiet a"] {
+        group.ok(0, line);
+    }
+    for _ in 0..3 {
+        group.ok(0, "publish log --file large");
+    }
+
+    assert!(!group.run(0, quiet).prints(0, "a").stderr.contains("missing"));
+    group.run(0, busy).reports(1, "messages are missing");
+}

@@ -1,8 +1,9 @@
 //! Handlers that work, fail, hang and flood.
 
 use super::{agents, handle, numbers};
-use crate::harness::{Group, is_alive, wait_until};
+use crate::harness::{Group, assert_within, is_alive, secs, wait_until};
 use serde_json::json;
+use std::time::Instant;
 
 /// Makes a handler wait until its subscriber has a second child.
 const AWAIT_WITNESS: &str =
@@ -79,6 +80,19 @@ fn failing_handler_is_retried() {
         assert_eq!(json!([run["attempt"], run["code"], run["retry_ms"]]), expected);
     }
     subscriber.expect_exit(1);
+}
+
+#[test]
+fn new_value_ends_the_pause_of_the_one_that_it_replaces() {
+    let group = agents(1, 0);
+    group.ok(0, "set config 7");
+    let mut subscriber = handle(&group, "subscribe config --count 1 --retries 9", "exit $(cat)");
+    subscriber.wait("a long pause", |run| run["retry_ms"] == 8000);
+
+    let began = Instant::now();
+    group.ok(0, "set config 0");
+    assert_eq!(subscriber.wait_for("handled")["ok"], true);
+    assert_within("the correction", began.elapsed(), secs(7));
 }
 
 #[test]

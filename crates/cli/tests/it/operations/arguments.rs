@@ -54,6 +54,24 @@ fn directory_named_tilde_stays_in_use() {
 }
 
 #[test]
+fn wrong_path_in_a_variable_stops_only_the_commands_that_use_it() {
+    let run = |group: &Group, line, variable| {
+        Process::spawn(group.command(0, line).env(variable, "~/a")).pipe("")
+    };
+
+    let mut group = Group::joined(1, "");
+    run(&group, "lock a -- true", "ROUNDELAY_GROUP_KEY").ok();
+    run(&group, "subscribe --once", "ROUNDELAY_STATE_DIR").ok();
+    run(&group, "status --group-key=~/a", "ROUNDELAY_STATE_DIR").is_refused(TILDE);
+    group.stop();
+
+    // This agent serves its port only with the key.
+    group.ok(0, "key generate");
+    group.join(0, "--group-key group.key --socket a.sock --socket-only");
+    run(&group, "status", "ROUNDELAY_GROUP_KEY").reports(2, TILDE);
+}
+
+#[test]
 fn overridden_path_is_not_checked() {
     let dir = Dir::new();
     dir.write("roundelay.toml", "data-dir = \"~/data\"");
