@@ -37,7 +37,7 @@ pub(crate) async fn finish(
     if let Err(error) = &ended
         && !output.is_human()
     {
-        output.error(format!("{error:#}")).await;
+        output.error(crate::failure::error_text(error)).await;
     }
 
     match wait_for_reader(output, deadline.filter(|_| ended.is_err())).await {

@@ -24,7 +24,7 @@ use roundelay_agent::health;
 use roundelay_client::{
     api::v1,
     connection::Agent,
-    link::{Link, Patience, Policy},
+    link::{Link, Patience},
     waits::Awaited,
 };
 use roundelay_program::{Shutdown, log, output::Output};
@@ -39,7 +39,7 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
     let Top { once, call } = args;
     if once || !Screen::is_wanted(call.client.output.format) {
         log::start(None, None)?;
-        return repeat_with_agent(&call, Awaited::Answer, Policy::Prompt, print_once).await;
+        return repeat_with_agent(&call, Awaited::Answer, print_once).await;
     }
 
     // Log messages would destroy the screen, so there are none.

@@ -11,6 +11,8 @@ use tonic::{Code, Status, metadata::MetadataValue};
 /// The metadata key under which an error has its text for Rust programs, if that differs from its message.
 const FOR_PROGRAM: &str = "roundelay-program-bin";
 
+pub(crate) const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
+
 /// Says why something has failed. It displays the text for commands, which may name their flags.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{for_command}")]

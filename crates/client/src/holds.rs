@@ -5,8 +5,7 @@ use crate::{
     calls::limited_call,
     connection::{Agent, Client, Misconfigured},
     explanation::{Explanation, Lost, Postponed},
-    link::{Link, Policy, Retry},
-    waits::MAY_TAKE_EFFECT,
+    link::{Link, Policy, Retry, may_take_effect},
 };
 use std::mem;
 use tonic::{Code, Response, Status};
@@ -89,12 +88,7 @@ impl LockChange {
             })
         });
 
-        ended.await.map_err(|error| match error.downcast_ref() {
-            Some(Postponed(reason)) if self.is_uncertain => {
-                Postponed(reason.clone().map(|it| format!("{it}; {MAY_TAKE_EFFECT}"))).into()
-            }
-            _ => error,
-        })
+        ended.await.map_err(|error| if self.is_uncertain { may_take_effect(error) } else { error })
     }
 
     async fn attempt<T, F: Future<Output = Reply<T>>>(

@@ -11,7 +11,7 @@ use crate::{
     api::{Failure, v1, versions},
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
-    explanation::Explanation,
+    explanation::{Explanation, MAY_TAKE_EFFECT},
     retry::{Attempt, Outage, Verdict},
     under_lock::{Expired, UnderLock},
 };
@@ -151,7 +151,10 @@ impl Link {
             let ended = tokio::select! {
                 biased;
                 ended = Box::pin(work.clone()(state, self)) => ended,
-                () = sleep_until_some(limit) => return Err(refusal.expect("only a refusal sets the limit")),
+                () = sleep_until_some(limit) => {
+                    let refusal = refusal.expect("only a refusal sets the limit");
+                    return Err(if policy == Policy::Change { may_take_effect(refusal) } else { refusal });
+                }
             };
             let error = match ended {
                 Ok(answer) => {
@@ -162,7 +165,8 @@ impl Link {
             };
 
             let cause = Box::pin(self.recover(error, began, policy)).await?;
-            refusal = Some(cause).filter(|it| policy == Policy::Prompt && it.is::<Postponed>());
+            let is_prompt = matches!(policy, Policy::Prompt | Policy::Change);
+            refusal = Some(cause).filter(|it| is_prompt && it.is::<Postponed>());
         }
     }
 
@@ -183,7 +187,7 @@ impl Link {
 
         // An earlier call may have left a closed connection. The pause could use up the time limit of every call.
         if mem::take(&mut self.is_reused)
-            && attempt.retry == Retry::Usual
+            && attempt.is_disconnected()
             && let Ok(agent) = self.connector.reach(self.patience).await
         {
             self.agent = agent;
@@ -302,8 +306,13 @@ impl Link {
     /// The next item of a stream that should not end.
     pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
         let item = self.check(next)?.ok_or_else(|| self.agent.stopped())?;
-        self.has_progress = true;
+        self.note_item();
         Ok(item)
+    }
+
+    /// Notes that a stream has brought an item.
+    pub(crate) fn note_item(&mut self) {
+        self.has_progress = true;
     }
 }
 
@@ -316,6 +325,14 @@ impl fmt::Debug for Link {
 /// Whether the agent is away or not ready, so that a later attempt may succeed.
 pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
     error.is::<NoAgent>() || error.is::<Postponed>()
+}
+
+/// Adds to a postponement that an attempt without an answer may still take effect.
+pub(crate) fn may_take_effect(mut error: anyhow::Error) -> anyhow::Error {
+    if let Some(Postponed(reason)) = error.downcast_mut() {
+        *reason = reason.clone().map(|it| format!("{it}; {MAY_TAKE_EFFECT}"));
+    }
+    error
 }
 
 /// Whether the agent's side has closed the connection.

@@ -17,6 +17,8 @@ const ACCEPTANCE_TIME: Duration = Duration::from_secs(2);
 pub enum Policy {
     /// It answers or refuses soon. If the time limit interrupts a repetition, the call ends with the last refusal.
     Prompt,
+    /// Like [`Self::Prompt`], and the error then says that the interrupted attempt may take effect.
+    Change,
     /// It waits for all members, but refuses after a limit of its own.
     Slow,
     /// It keeps the call open for as long as that has to wait, and refuses only if something has changed.
@@ -104,6 +106,11 @@ impl Attempt {
     pub(crate) fn ended_by(error: &anyhow::Error, began: Instant, has_progress: bool) -> Self {
         Self { began, retry: Retry::of(error), is_refused: error.is::<Postponed>(), has_progress }
     }
+
+    /// Whether its connection was closed, rather than slow or answered.
+    pub(crate) fn is_disconnected(&self) -> bool {
+        self.retry == Retry::Usual && !self.is_refused
+    }
 }
 
 impl Outage {
@@ -121,7 +128,8 @@ impl Outage {
         // The silence of a frozen agent belongs to the outage. So does the time that a refusal has taken.
         let now = Instant::now();
         let failed_at = now.checked_sub(attempt.retry.silence()).unwrap_or(now);
-        let is_late_refusal = attempt.is_refused && matches!(policy, Policy::Prompt | Policy::Slow);
+        let is_late_refusal =
+            attempt.is_refused && !matches!(policy, Policy::Open | Policy::OpenUntil(_));
         let was_open = failed_at >= attempt.began + ACCEPTANCE_TIME && !is_late_refusal;
         if was_open || attempt.has_progress {
             *self = Self::default();

@@ -73,7 +73,7 @@ impl Item {
 }
 
 /// The error for a reader whose end the agent cannot reach any more. The rest would look complete.
-fn forgotten_end(reason: &str) -> anyhow::Error {
+fn unreachable_end(reason: &str) -> anyhow::Error {
     NoAgent(Explanation::from(reason).with_retry(Retry::Never)).into()
 }
 

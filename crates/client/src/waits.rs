@@ -12,6 +12,7 @@ use crate::{
     calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, ask, members, status},
     connection::Agent,
     connector::Connector,
+    explanation::MAY_TAKE_EFFECT,
     link::Patience,
     text::first_names,
 };
@@ -33,7 +34,6 @@ const CAUSE_TIME: Duration = Duration::from_millis(500);
 /// The member of an observer gets this part of that time.
 const MEMBER_TIME: Duration = Duration::from_millis(400);
 
-pub(crate) const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
 const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB of messages that no other agent has; \
                      `roundelay doctor` shows which agents are missing";
 const UNCONFIRMED: &str =

@@ -189,12 +189,20 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
 #[test]
 fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
     on_fleet(Setup { has_key: false, ..Setup::of(4) }, |fleet| {
-        fleet.starve(2);
-        fleet.wait(secs(10));
-        fleet.slow_down_disk(2, secs(60));
+        // A process that runs for most of the time can still measure its disk.
+        for round in 0..10 {
+            fleet.freeze(2);
+            fleet.wait(millis(1700));
+            fleet.heal();
 
-        let _writer = fleet.spawn(0, async { connect().await.set("motd", "new").await });
-        assert!(fleet.run_until(secs(50), |fleet| !fleet.has_member(2)));
+            if round >= 3 {
+                fleet.slow_down_disk(2, secs(10));
+                let _writer = fleet
+                    .spawn(0, async move { connect().await.set("motd", round.to_string()).await });
+            }
+            fleet.wait(secs(2));
+        }
+        assert!(fleet.has_printed(2, STALLS) && fleet.has_printed(0, "the disk of n2"));
     });
 }
 

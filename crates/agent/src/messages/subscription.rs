@@ -382,7 +382,8 @@ impl Subscription {
         if is_passed {
             self.recall_copy(run.first, log);
         } else if !is_before_end {
-            // It is left for the next run of the reader.
+            // The cursor leaves it for the next run of the reader.
+            return Some(run);
         } else if !is_wanted {
             passed.insert(run.sequences());
             self.has_moved = true;

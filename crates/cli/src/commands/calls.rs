@@ -38,9 +38,10 @@ pub(crate) async fn with_agent<T: Termination>(
 pub(crate) async fn repeat_with_agent<T: Termination>(
     call: &Call,
     awaited: Awaited,
-    policy: Policy,
     work: impl AsyncFn(&Agent, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
+    let policy = if matches!(awaited, Awaited::Change) { Policy::Change } else { Policy::Prompt };
+
     with_link(call, awaited, Patience::only_within(call.timeout), async |link, output| {
         let attempt = async |link: &mut Link| {
             limited_call(&link.agent, Box::pin(work(&link.agent, output))).await?

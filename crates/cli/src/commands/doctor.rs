@@ -10,7 +10,6 @@ use roundelay_agent::health::{self, Facts};
 use roundelay_client::{
     api::{Reply, v1},
     connection::{Agent, Unsupported},
-    link::Policy,
     waits::Awaited,
 };
 use roundelay_program::output::Output;
@@ -21,7 +20,7 @@ use tokio::time::timeout;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(Doctor { all, call }: Doctor) -> anyhow::Result<ExitCode> {
-    repeat_with_agent(&call, Awaited::Answer, Policy::Prompt, async |agent, output: &Output| {
+    repeat_with_agent(&call, Awaited::Answer, async |agent, output: &Output| {
         // This fails sooner than the checks if the agent is frozen.
         calls::status(agent).await?;
 

@@ -21,8 +21,9 @@ pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitC
     let is_pattern = topic.contains('*') && !exact;
     let request = v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, ..<_>::default() };
 
-    let patience = if runs_under_lock() { Patience::for_values } else { Patience::only_within };
-    let patience = patience(call.timeout);
+    let limit = call.timeout;
+    let patience =
+        if runs_under_lock() { Patience::for_values(limit) } else { Patience::only_within(limit) };
     with_link(&call, Awaited::values(runs_under_lock()), patience, async |link, output| {
         let (values, doubt) = values::read(link, &request).await?;
         if let Some(doubt) = doubt {

@@ -1,7 +1,7 @@
 //! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
 
 use super::{
-    calls::{self, POLL, repeat_with_agent},
+    calls::{self, POLL, limited_call, repeat_with_agent, with_link},
     lock_request,
     reporter::Reporter,
 };
@@ -14,7 +14,7 @@ use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
 use roundelay_client::{
     api::{obstacle::obstacle, v1},
-    connection::{Agent, NoAgent},
+    connection::NoAgent,
     explanation::Lost,
     holds::{LockChange, explain, require_holds},
     link::{ANSWER_MARGIN, Link, Patience, Policy, Postponed, RESTART_MAX},
@@ -30,6 +30,8 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
+const COMMAND: &str = "`roundelay holds`";
+
 /// Runs `lock --renew` if there is an id, and `lock --detach` otherwise.
 pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
     let reporter = Reporter { format: args.format, is_terminal: io::stderr().is_terminal() };
@@ -42,16 +44,15 @@ pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
 
 /// Shows whether holds are on, or switches them.
 pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<ExitCode> {
-    let awaited = if switch.is_some() { Awaited::Change } else { Awaited::Answer };
-    // `holds off` waits for the holders, so a refusal at its start says nothing about its end.
-    let policy = if switch == Some(Switch::Off) { Policy::Slow } else { Policy::Prompt };
+    if switch == Some(Switch::Off) {
+        let patience = Patience::only_within(call.timeout);
+        return with_link(&call, Awaited::Change, patience, turn_off).await.map_err(as_unavailable);
+    }
 
-    repeat_with_agent(&call, awaited, policy, async |agent, output| {
+    let awaited = if switch.is_some() { Awaited::Change } else { Awaited::Answer };
+    repeat_with_agent(&call, awaited, async |agent, output| {
         let mut status = calls::status(agent).await?;
-        require_holds(&status, "`roundelay holds`")?;
-        if switch == Some(Switch::Off) {
-            return turn_off(agent, output).await;
-        }
+        require_holds(&status, COMMAND)?;
 
         if switch == Some(Switch::On) {
             let reply = agent.calls.clone().switch_holds(v1::SwitchHoldsRequest { on: true }).await;
@@ -133,12 +134,18 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
 }
 
 /// Turns holds off, and waits until none remains.
-async fn turn_off(agent: &Agent, output: &Output) -> anyhow::Result<()> {
-    let mut calls = agent.calls.clone();
+async fn turn_off(link: &mut Link, output: &Output) -> anyhow::Result<()> {
+    require_holds(&link.repeat(Policy::Prompt, Link::status).await?, COMMAND)?;
+
+    let ask = async |link: &mut Link| {
+        let mut calls = link.agent.calls.clone();
+        let call = calls.switch_holds(v1::SwitchHoldsRequest { on: false });
+        limited_call(&link.agent, call).await?.map_err(|status| explain(&link.agent, &status))
+    };
+
     let mut shown = None;
     loop {
-        let reply = calls.switch_holds(v1::SwitchHoldsRequest { on: false }).await;
-        let answer = reply.map_err(|it| explain(agent, &it)).context("cannot turn holds off")?;
+        let answer = link.repeat(Policy::Change, ask).await.context("cannot turn holds off")?;
         let v1::SwitchHoldsResponse { remaining, locks } = answer.into_inner();
         if remaining == 0 {
             break;

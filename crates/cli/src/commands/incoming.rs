@@ -200,6 +200,7 @@ impl<'a> Command<'a> {
             batches,
             left,
             has_missed: false,
+            has_untold_gap: false,
         };
         let mut consume = pin!(async {
             match &handler {

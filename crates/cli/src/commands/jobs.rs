@@ -28,7 +28,7 @@ pub(super) async fn run(
         let patience = Patience::only_within(display.call.timeout);
         return with_link(&display.call, Awaited::Change, patience, async |link, output| {
             let effect = if forget {
-                link.repeat(Policy::Prompt, async |link| forget_job(link, &name).await).await?
+                link.repeat(Policy::Change, async |link| forget_job(link, &name).await).await?
             } else {
                 pause_job(link, &name, pause).await?
             };

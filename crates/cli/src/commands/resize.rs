@@ -6,16 +6,12 @@ use crate::{
     report::{AgentStatus, Answer, SizeLine},
 };
 use anyhow::{Context as _, bail};
-use roundelay_client::{
-    api::v1,
-    link::{Policy, Postponed},
-    waits::Awaited,
-};
+use roundelay_client::{api::v1, link::Postponed, waits::Awaited};
 use std::process::ExitCode;
 
 pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
     let awaited = if size.is_some() { Awaited::Change } else { Awaited::Answer };
-    repeat_with_agent(&call, awaited, Policy::Prompt, async |agent, output| {
+    repeat_with_agent(&call, awaited, async |agent, output| {
         // The list from before the change shows who will be promoted or retire.
         let list = calls::members(agent).await?;
         let status = AgentStatus::from(calls::status(agent).await?);

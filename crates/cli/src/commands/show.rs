@@ -39,9 +39,10 @@ pub(super) async fn show(
     scope: Scope,
     read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
 ) -> anyhow::Result<ExitCode> {
-    let patience = if *watch { Patience::within } else { Patience::only_within };
+    let limit = call.timeout;
+    let patience = if *watch { Patience::within(limit) } else { Patience::only_within(limit) };
 
-    with_link(call, Awaited::Answer, patience(call.timeout), async |link, output| {
+    with_link(call, Awaited::Answer, patience, async |link, output| {
         let mut printer = Printer { scope, read, output, shown: None, warning: Warning::default() };
         if *watch {
             output.stop_when_closed();

@@ -1,6 +1,6 @@
 //! Reads totally ordered messages from the agent. [`Reader`] decides what they mean.
 
-use super::{Batch, Item, Notice, Position, forgotten_end, wait};
+use super::{Batch, Item, Notice, Position, unreachable_end, wait};
 use crate::{
     api::{
         FROM,
@@ -138,10 +138,16 @@ impl<I: From<Item>> Source<I> {
             }
         }
 
-        let Some(patience) = self.options.once.filter(|_| self.end.is_none()) else {
-            return Ok(());
-        };
+        let Some(patience) = self.options.once else { return Ok(()) };
         let mut status = settle(link, patience).await?;
+        if let Some(end) = self.fixed_end() {
+            // Without its group, the agent may never get the rest.
+            let doubt = doubt_of(&status, Subject::Group).filter(|_| status.position < end);
+            return doubt.map_or(Ok(()), |doubt| {
+                Err(unreachable_end(&format!("the output is incomplete: {doubt}")))
+            });
+        }
+
         while self.on_status(&status)? == Verdict::Behind
             && !self.has_warned_of_restore
             && doubt_of(&status, Subject::Group).is_none()
@@ -298,7 +304,7 @@ impl<I: From<Item>> Source<I> {
         let verdict = self.reader.on_status(status, now);
         match verdict {
             Verdict::Replaced if self.fixed_end().is_some() && !self.options.resets => {
-                return Err(forgotten_end(FORGOTTEN_END));
+                return Err(unreachable_end(FORGOTTEN_END));
             }
             Verdict::Replaced => self.announce_reset(),
             Verdict::Restored if self.options.resets => {
@@ -313,7 +319,7 @@ impl<I: From<Item>> Source<I> {
                 if let Some(end) = self.fixed_end()
                     && self.end_lag.on_status(status, end, now) == Verdict::Restored =>
             {
-                return Err(forgotten_end(FORGOTTEN_END));
+                return Err(unreachable_end(FORGOTTEN_END));
             }
             Verdict::Wait | Verdict::Own | Verdict::Behind => {}
         }
@@ -370,7 +376,6 @@ impl<I: From<Item>> Source<I> {
 
     fn reopen(&mut self) {
         self.must_reopen = true;
-        self.end = self.fixed_end();
     }
 
     /// Returns the end, once the consumer has a part of the messages before it. Until then, a later end is as good.

@@ -1,6 +1,8 @@
 //! Reads published messages from the agent.
 
-use super::{Batch, Item, Notice, Position, forgotten_end, ledger::Ledger, position::decode, wait};
+use super::{
+    Batch, Item, Notice, Position, ledger::Ledger, position::decode, unreachable_end, wait,
+};
 use crate::{
     ErrorKind,
     api::{
@@ -133,7 +135,7 @@ impl<I: From<Item>> Source<I> {
                     read_without_cursor(link, request, self.options.is_named, &self.batches);
                 ended.await.map_err(|error| Retry::Never.mark(error))
             }
-            Failure::Refused(Code::OutOfRange) => Err(forgotten_end(status.message())),
+            Failure::Refused(Code::OutOfRange) => Err(unreachable_end(status.message())),
             _ => Err(link.agent.explain(status)),
         }
     }
@@ -167,7 +169,6 @@ impl<I: From<Item>> Source<I> {
             if is_first {
                 // The agent names the topics of a place that an earlier version has saved.
                 self.received.shorten(&mut decode(&event.cursor)?);
-                self.end = event.end.clone();
             }
 
             let mut items = Vec::from_iter(self.doubt.check(&event, once)?);
@@ -195,7 +196,11 @@ impl<I: From<Item>> Source<I> {
             let position = Some(Position::Cursor(event.cursor.clone()));
             room.send(Batch { blocks, ..Batch::new(items, position) });
 
+            // An end is valid only together with a cursor.
             self.options.start = Some(Start::Cursor(event.cursor));
+            if self.end.is_empty() {
+                self.end = event.end;
+            }
             if event.is_last {
                 return Ok(());
             }

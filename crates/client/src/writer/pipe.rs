@@ -180,7 +180,7 @@ impl Writer {
     /// Passes on the answer for each line. Returns the error that ends the call.
     async fn read_answers(
         &self,
-        link: &Link,
+        link: &mut Link,
         listener: &impl Listener,
         mut answers: Answers,
         unconfirmed: &mut Unconfirmed,
@@ -200,6 +200,7 @@ impl Writer {
                 },
                 Err(silent) = Box::pin(watching) => return Err(silent),
             };
+            link.note_item();
             unconfirmed.update(&answered);
 
             let mut receipts = answered.receipts;

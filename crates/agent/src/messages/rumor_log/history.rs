@@ -101,9 +101,9 @@ impl History {
         let all = dated.map(|losses| (losses, true));
 
         let mut found = SequenceSets::new();
-        for (losses, has_time) in all.chain([(&self.undated, undated == Undated::Included)]) {
+        for (losses, time_counts) in all.chain([(&self.undated, undated == Undated::Included)]) {
             for (instance, loss) in &losses.0 {
-                let ranges = loss.since(*instance, since, has_time);
+                let ranges = loss.since(*instance, since, time_counts);
                 if !ranges.is_empty() {
                     found.entry(*instance).or_default().extend(ranges);
                 }
@@ -141,11 +141,11 @@ impl Losses {
 }
 
 impl Loss {
-    fn since(&self, instance: InstanceId, since: Since<'_>, has_time: bool) -> Vec<Range<u64>> {
+    fn since(&self, instance: InstanceId, since: Since<'_>, time_counts: bool) -> Vec<Range<u64>> {
         let ranges = self.sequences.iter();
         match (since.passed.get(&instance), since.ms) {
             (Some(passed), _) => ranges.flat_map(|range| passed.gaps(range)).collect(),
-            (None, Some(ms)) if !has_time || self.latest_ms < ms => Vec::new(),
+            (None, Some(ms)) if !time_counts || self.latest_ms < ms => Vec::new(),
             (None, _) => ranges.cloned().collect(),
         }
     }

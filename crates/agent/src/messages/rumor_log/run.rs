@@ -30,10 +30,10 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Returns its first entries that are all passed or all not passed, and which of the two.
-    pub(crate) fn first_part(self, passed: &RangeSet<u64>) -> (Self, bool) {
+    /// Returns its first entries that are all among these sequence numbers or all outside of them, and which of the two.
+    pub(crate) fn first_part(self, sequences: &RangeSet<u64>) -> (Self, bool) {
         let first = self.first.sequence();
-        match passed.overlapping(first..u64::MAX).next() {
+        match sequences.overlapping(first..u64::MAX).next() {
             Some(range) if range.start <= first => (self.take(range.end - first), true),
             Some(range) => (self.take(range.start - first), false),
             None => (self, false),

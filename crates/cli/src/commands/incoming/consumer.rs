@@ -3,6 +3,7 @@
 mod print;
 
 use super::{
+    GRACE,
     batch::{Batch, Item, NEW_GROUP},
     handler::{Handler, Outcome},
     replacements::{Replacement, Replacements},
@@ -15,7 +16,7 @@ use roundelay_client::{
 };
 use roundelay_program::{Shutdown, output::Output};
 use std::collections::{BTreeMap, VecDeque};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::sleep};
 
 pub(super) struct Consumer<'a> {
     pub(super) receive: &'a Receive,
@@ -29,6 +30,8 @@ pub(super) struct Consumer<'a> {
     pub(super) left: u64,
     /// Whether a notice has reported missing messages.
     pub(super) has_missed: bool,
+    /// Whether the command stops before such a notice is written. It then saves no further position.
+    pub(super) has_untold_gap: bool,
 }
 
 impl Consumer<'_> {
@@ -56,7 +59,7 @@ impl Consumer<'_> {
                 (may_start || item.is_notice()) && self.admit(item)
             };
             match waiting.pop_front_if(is_next) {
-                Some(Item::Notice(notice)) => self.tell(notice).await,
+                Some(Item::Notice(notice)) => self.tell_before_save(notice).await,
                 Some(item) => {
                     number += 1;
                     self.note(&item, Place::begin);
@@ -187,6 +190,7 @@ impl Consumer<'_> {
         position: Option<&Position>,
         unfinished: impl Iterator<Item = &'i Item> + Clone,
     ) -> anyhow::Result<Option<Update>> {
+        let position = position.filter(|_| !self.has_untold_gap);
         let Some((place, position)) = self.place.as_mut().zip(position) else { return Ok(None) };
         let first = unfinished.clone().find_map(Item::message);
         place.stage(position.before(unfinished.filter_map(Item::rumor), first)?).map(Some)
@@ -206,10 +210,22 @@ impl Consumer<'_> {
             }
             notice => self.output.report_aside(Item::Notice(notice).into_report(false)).await,
         }
+    }
 
-        // The next save passes a gap for good.
-        if self.place.is_some() {
-            self.output.is_written().await;
+    /// Like [`Self::tell`], and waits until a gap is written, because the next save passes it for good.
+    async fn tell_before_save(&mut self, notice: Notice) {
+        let is_pending = self.place.is_some() && !matches!(notice, Notice::Warning(_));
+        self.tell(notice).await;
+
+        let stopped = async {
+            self.stop.requested().await;
+            sleep(GRACE).await;
+        };
+        if is_pending {
+            tokio::select! {
+                _ = self.output.is_written() => {}
+                () = stopped => self.has_untold_gap = true,
+            }
         }
     }
 }
