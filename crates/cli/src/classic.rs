@@ -266,15 +266,16 @@ pub(crate) fn split_names(list: &str) -> impl Iterator<Item = &str> {
 /// The error message for a line that matches no command in `help`.
 pub(crate) fn unknown_command(line: &str, help: &str) -> String {
     let word = line.split_whitespace().next().unwrap_or_default();
-    if help.lines().any(|known| known.split(' ').next() == Some(word)) {
+    let is_known = |word| help.lines().any(|known| known.split(' ').next() == Some(word));
+    if is_known(word) {
         let flaw = if word == "/send" { "needs a text: /send TEXT" } else { "takes no arguments" };
         return format!("{word} {flaw}");
     }
 
-    let remedy = if word.starts_with('/') {
-        "put /send before it to send it, or type /help"
-    } else {
-        "type help for the list"
+    let remedy = match word.strip_prefix('/') {
+        Some(_) if is_known("/send") => "put /send before it to send it, or type /help",
+        Some(bare) if is_known(bare) => "type it without the slash",
+        _ => "type help for the list",
     };
     format!("unknown command {:?}; {remedy}", fit(word, WORD_WIDTH).trim_end())
 }
@@ -283,6 +284,13 @@ pub(crate) fn unknown_command(line: &str, help: &str) -> String {
 mod tests {
     use super::*;
     use roundelay_program::args::{Format, OutputArgs};
+
+    #[test]
+    fn remedy_names_only_commands_of_the_program() {
+        assert!(unknown_command("/lock", "lock  wait").ends_with("without the slash"));
+        assert!(unknown_command("/dance", "lock  wait").ends_with("type help for the list"));
+        assert!(unknown_command("/dance", "/send TEXT").contains("put /send before it"));
+    }
 
     #[test]
     fn missing_key_is_reported_first() {

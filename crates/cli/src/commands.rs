@@ -16,6 +16,7 @@ pub(crate) mod jobs;
 mod lock;
 mod lock_request;
 mod outgoing;
+mod program;
 mod repeat;
 mod reporter;
 mod resize;

@@ -5,10 +5,10 @@ use std::{collections::BTreeSet, env};
 
 /// Further names stay as they are, and share a color.
 const NAMES_MAX: usize = 1024;
-/// Of a terminal's 256 colors, these are readable on dark and on light backgrounds. The first hues are those of the browser.
+/// Of a terminal's 256 colors, these are readable on dark and on light backgrounds. Red, yellow and green are for states.
 const COLORS: [u8; 24] = [
-    33, 167, 34, 170, 136, 37, 99, 202, 64, 198, 67, 130, 29, 135, 138, 31, 106, 162, 104, 173, 72,
-    196, 96, 101,
+    33, 170, 37, 99, 67, 164, 31, 135, 104, 96, 26, 127, 30, 63, 133, 38, 61, 165, 69, 93, 73, 97,
+    32, 129,
 ];
 
 /// All names that a screen has seen.
@@ -72,5 +72,14 @@ fn class_has_distinct_colors_and_names_that_can_be_typed() {
     assert_eq!(class.iter().map(|name| names.color(name)).collect::<BTreeSet<_>>().len(), 24);
     for name in &class {
         assert_eq!(names.whole(names.short(name).trim_start_matches('…')), name);
+    }
+}
+
+#[test]
+fn no_sender_has_the_color_of_a_state() {
+    // These colors form a cube with six levels of red, green and blue. Blue is weak in the colors of states.
+    for color in COLORS.map(|it| it - 16) {
+        let [red, green, blue] = [color / 36, color / 6 % 6, color % 6];
+        assert!(blue >= red.max(green), "{}", color + 16);
     }
 }

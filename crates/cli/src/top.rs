@@ -121,7 +121,7 @@ async fn on_screen(target: AgentTarget, patience: Patience) -> anyhow::Result<Ex
                     break;
                 }
                 for key in events.iter().filter_map(Event::as_key_press_event) {
-                    page.findings.on_key(key.code);
+                    page.on_key(key.code);
                 }
             }
             snapshot = snapshots.recv() => page.update(snapshot.context("the display stopped updating")?),

@@ -77,7 +77,7 @@ impl Context {
     /// Like [`Self::leave`], as the end of a longer stop.
     pub async fn leave_within(&self, node: &Node, limit: StopLimit) -> anyhow::Result<()> {
         let leaving = node.leave_until(sleep_until(limit.end_of(StopStep::Leave)));
-        let leaving = self.explain_wait("leaving…", leaving);
+        let leaving = self.explain_wait("stopping…", leaving);
         let is_saved = timeout_at(limit.end_of(StopStep::Save), leaving).await.is_ok();
         anyhow::ensure!(is_saved, "the state was not saved in time; check the disk");
 

@@ -22,6 +22,18 @@ fn first_start_needs_all_machines_of_the_current_list() {
     });
 }
 
+#[test]
+fn group_has_not_gone_on_without_a_new_agent() {
+    on_fleet(Setup { list: List::Addresses, ..Setup::of(3) }, |fleet| {
+        let new = fleet.add_machine(false);
+        fleet.cut_link(new, 1);
+        fleet.start(new);
+
+        fleet.wait(secs(5));
+        assert!(fleet.has_printed(new, "joining…") && !fleet.has_printed(new, "went on without"));
+    });
+}
+
 /// Without a key, all agents are fixed members. Each of the two takes the other for its way into the group.
 #[test]
 fn new_members_that_meet_each_other_first_still_join() {

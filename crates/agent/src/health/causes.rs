@@ -64,7 +64,7 @@ impl<'a> Causes<'a> {
         let network = Check::Network.finds("", Severity::Warning, network);
 
         if self.is_shut_out {
-            let cut_off = observed("cut off from its group, so locks and messages wait");
+            let cut_off = observed("cut off from its group, so locks and ordered messages wait");
             let group = refer(group, cut_off, &network.subject);
             vec![network, group]
         } else {

@@ -84,7 +84,7 @@ impl Evidence<'_> {
         let remedy =
             format!("If this lasts, start {dead}. Only if it is switched off for good: {recovery}");
         Some(
-            observed(format!("locks and messages wait for {dead}"))
+            observed(format!("locks and ordered messages wait for {dead}"))
                 .quoting(&cause)
                 .with_remedy(remedy),
         )
@@ -122,8 +122,10 @@ impl Evidence<'_> {
         let lost = self.unheard_as(&[Fate::Gone, Fate::Blank, Fate::Outdated, Fate::Unidentified]);
         let remedy = self.remedy().filter(|_| !lost.is_empty())?;
 
-        let wait =
-            format!("locks and messages wait until the group has removed {}", lost.join(", "));
+        let wait = format!(
+            "locks and ordered messages wait until the group has removed {}",
+            lost.join(", ")
+        );
         let remedy = format!("If this lasts, too many other members have restarted. {remedy}");
         Some(observed(wait).with_remedy(remedy))
     }
@@ -188,12 +190,13 @@ impl Evidence<'_> {
             let cause =
                 format!("{name} has a majority, but this observer is not connected to a member");
             return observed(cause)
-                .with_detail("locks and messages wait until it is")
+                .with_detail("locks and ordered messages wait until it is")
                 .with_remedy("If this lasts, its log shows why");
         }
 
-        let stopped =
-            |cause: &str| observed(cause).with_detail("locks and messages wait until it can");
+        let stopped = |cause: &str| {
+            observed(cause).with_detail("locks and ordered messages wait until it can")
+        };
         match self.remedy() {
             Some(remedy) if self.is_isolated() => {
                 stopped(&format!("reaches no other machine, so it {NO_MAJORITY}"))

@@ -207,7 +207,8 @@ impl Daemon<'_> {
 
     /// Shows that the group has a view without this agent. That group may have stopped since.
     async fn on_outside(&mut self, event: Event) {
-        if self.monitor.view.is_none() && !self.unreached_members().await.is_empty() {
+        let was_member = self.node.last_view().await.is_some_and(|last| last.stored > 0);
+        if was_member && self.monitor.view.is_none() && !self.unreached_members().await.is_empty() {
             self.monitor.show_outside("the group went on without this agent; joining…").await;
         } else {
             self.monitor.show_event(event).await;

@@ -144,12 +144,12 @@ impl Place {
         };
         let mut entries = rumors.entries();
         let examined = entries.by_ref().rev().take(EXAMINED_MAX).filter(is_unfinished);
-        let mut times: Vec<u64> = examined.map(|entry| entry.block.time_ms).collect();
+        let mut times: Vec<u64> = examined.map(Entry::own_time_ms).collect();
 
         // Of a longer backlog, only the oldest message matters.
         let is_longer = entries.next_back().is_some_and(|entry| !entry.is_passed_by(cursor));
         let oldest = if is_longer { entries.find(is_unfinished) } else { None };
-        times.extend(oldest.map(|entry| entry.block.time_ms));
+        times.extend(oldest.map(Entry::own_time_ms));
 
         let count = times.len() as u64;
         Lag { count, at_least: oldest.is_some(), since_ms: times.into_iter().min() }
@@ -159,6 +159,27 @@ impl Place {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use roundelay::{InstanceId, Rumor, Stamp, Topic};
+
+    #[test]
+    fn clock_of_a_publisher_does_not_age_its_message() {
+        let mut stamp = Stamp::default();
+        stamp.time_ms = 1;
+        let topic = Topic::new("news").unwrap().with_stamp(stamp);
+        let rumor = Rumor {
+            origin: "web1".into(),
+            life: InstanceId(1),
+            sequence: 1,
+            hops: 1,
+            topic,
+            payload: "text".into(),
+        };
+
+        let mut log = Stored::default();
+        log.add(rumor, Now { boot_ms: 0, wall_ms: 900_000 });
+        let place = Place::Rumors { topics: None, cursor: Cursor::default() };
+        assert_eq!(place.lag(&log, &MessageLog::default()).since_ms, Some(900_000));
+    }
 
     #[test]
     fn backlog_keeps_its_age_while_the_subscriber_works() {

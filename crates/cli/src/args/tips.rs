@@ -8,6 +8,15 @@ use clap::{
 use roundelay_program::args::decimal;
 use std::ffi::OsString;
 
+const REMOVAL: &str = "to remove a value, run 'roundelay publish TOPIC --remove'";
+
+/// Words that users guess, each with its command and the way to do what they probably want.
+const GUESSES: [(&str, &str, &str); 3] = [
+    ("set", "--remove", REMOVAL),
+    ("lock", "--wait", "to limit the wait for the lock, use '--timeout'"),
+    ("roundelay", "remove", REMOVAL),
+];
+
 /// Adds the remedy to an error about a line of the program `root`.
 pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error {
     let words: Vec<String> = line.iter().map(|word| word.to_string_lossy().into()).collect();
@@ -19,7 +28,14 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
     let command = own.iter().skip(1).fold(root, |it, word| it.find_subcommand(word).unwrap_or(it));
     let is_lock = command.get_name() == "lock";
 
-    let tip = if word.starts_with('-') && takes_value(command, previous) {
+    let guess = GUESSES.iter().find(|it| (it.0, it.1) == (command.get_name(), word));
+    let has_similar = error.get(ContextKind::SuggestedArg).is_some();
+
+    let tip = if let Some((.., tip)) = guess {
+        (*tip).to_owned()
+    } else if error.kind() == ErrorKind::InvalidSubcommand {
+        return error;
+    } else if word.starts_with('-') && takes_value(command, previous) {
         format!("to pass it as the value, write '{previous}={word}'")
     } else if is_lock && !word.starts_with('-') && own.len() == words.len() {
         // flock(1) takes its command without `--`.
@@ -31,6 +47,9 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
             "flags begin with '--'; '{} -h' lists them",
             command.get_bin_name().unwrap_or_default()
         )
+    } else if word.starts_with("--") && !has_similar {
+        // Clap would advise passing it as a value, which could send it or run it.
+        format!("'{} -h' lists the flags", command.get_bin_name().unwrap_or_default())
     } else {
         return error;
     };
@@ -74,6 +93,11 @@ fn unexpected(error: &Error, words: &[&str]) -> Option<usize> {
     // Clap reads `-hello` as a row of short flags, and stops at the first one. It would print the help, and succeed.
     let start = match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::UnknownArgument, Some(ContextValue::String(start))) => start.as_str(),
+        (ErrorKind::InvalidSubcommand, _)
+            if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) =>
+        {
+            word.as_str()
+        }
         (ErrorKind::DisplayHelp, _) => "-h",
         (ErrorKind::DisplayVersion, _) => "-V",
         _ => return None,
@@ -81,7 +105,10 @@ fn unexpected(error: &Error, words: &[&str]) -> Option<usize> {
     if !error.use_stderr() && words.iter().any(|word| asks_for_help(word)) {
         return None;
     }
-    words.iter().rposition(|word| *word == start || is_short(start) && word.starts_with(start))
+    words.iter().rposition(|word| match word.strip_prefix(start) {
+        Some(rest) => rest.is_empty() || rest.starts_with('=') || is_short(start),
+        None => false,
+    })
 }
 
 /// Whether this word asks for the help or the version.
@@ -118,6 +145,21 @@ mod tests {
         );
         assert!(!error("roundelay lock a b -- true").contains("as the command"));
         assert!(!error("roundelay lock a --trie").contains("as the command"));
+    }
+
+    #[test]
+    fn unknown_word_gets_no_harmful_tip() {
+        for (line, tip) in [
+            ("roundelay set config --remove", "publish TOPIC --remove"),
+            ("roundelay remove config", "publish TOPIC --remove"),
+            ("roundelay lock a --wait 5 -- true", "'--timeout'"),
+            ("roundelay send --dry-run", "'roundelay send -h' lists the flags"),
+            ("roundelay send --dry-run=1", "'roundelay send -h' lists the flags"),
+        ] {
+            let error = error(line).to_string();
+            assert!(error.contains(tip), "{error}");
+            assert!(!error.contains("as a value") && !error.contains("leave"), "{error}");
+        }
     }
 
     #[test]

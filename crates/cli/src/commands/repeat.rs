@@ -3,6 +3,7 @@
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS},
     job_call::{dropped, job_name, unknown_zone},
+    program::is_program,
     reporter::Reporter,
 };
 use crate::{
@@ -15,7 +16,7 @@ use crate::{
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _};
 use roundelay::{LockName, Name, calendar::Calendar, host::clock::wall_ms, jobs::HISTORY_MAX};
-use std::{ffi::OsString, iter, ops::Range, process::ExitCode, time::Duration};
+use std::{ffi::OsString, iter, ops::Range, path::Path, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
 /// The longest sleep. The clock may be set, or the machine suspended, meanwhile.
@@ -49,6 +50,14 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
         next_ms: calendar.next_after(called_ms).context(NO_TIME)?,
         timezone: calendar.zone().name().to_string(),
     });
+
+    // It may be installed later, so this is no error.
+    if let Some(program) = args.command.first().map(Path::new).filter(|it| !is_program(it)) {
+        let program = program.display();
+        reporter.advise(&format!(
+            "warning: {program} is not an executable file, so its runs will fail; check its path"
+        ));
+    }
 
     let mut ended = front::call(&args, &first_line).await?;
     if ended.code == USAGE && !ended.has_held {

@@ -27,7 +27,7 @@ pub(crate) struct AgentStatus {
     /// Which further failures the group survives, or which machines would restore its majority.
     #[serde(skip)]
     pub(crate) standing: Option<String>,
-    /// Whether locks and messages wait for a change of the members.
+    /// Whether locks and ordered messages wait for a change of the members.
     pub(crate) changing: bool,
     /// Members that must start before the group can begin.
     pub(crate) waiting_for: Vec<String>,
@@ -168,12 +168,12 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         let effect = match (status.quorum, status.changing) {
             (true, false) => "the others are a majority and continue",
             (true, true) => {
-                "locks and messages wait until the group has removed them. If this lasts, run `roundelay doctor`"
+                "locks and ordered messages wait until the group has removed them. If this lasts, run `roundelay doctor`"
             }
             (false, _) if status.role == Role::Observer => {
-                "locks and messages wait for a member with a majority. If this lasts, run `roundelay doctor`"
+                "locks and ordered messages wait for a member with a majority. If this lasts, run `roundelay doctor`"
             }
-            (false, _) => "there is no majority without them, so locks and messages wait",
+            (false, _) => "there is no majority without them, so locks and ordered messages wait",
         };
         lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
     } else if !status.quorum && view.is_some() {

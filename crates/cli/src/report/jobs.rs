@@ -251,7 +251,7 @@ fn history(job: &JobLine) -> String {
         [zone.format(run.called_ms), escape(&run.machine), took(run.duration_ms), result, purpose]
     };
 
-    let mut rows = vec![["STARTED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from)];
+    let mut rows = vec![["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from)];
     let mut dropped = job.dropped.iter().rev().peekable();
     for (age, run) in job.history.iter().rev().enumerate() {
         let time_ms = run.scheduled_ms.unwrap_or(run.called_ms);

@@ -9,6 +9,7 @@ use crate::{
     report::{JobLine, LockLine, MemberLine, Role, job_row},
     screen::{line, list, sanitize},
 };
+use crossterm::event::KeyCode;
 use ratatui::{Frame, style::Stylize as _, text::Line, widgets::Paragraph};
 use roundelay_agent::Labels;
 use roundelay_program::output::{PeerState, first_names, grouped, lasting};
@@ -24,7 +25,9 @@ pub(super) struct Page {
     snapshot: Snapshot,
     labels: Labels,
     rates: Rates,
-    pub(super) findings: Findings,
+    findings: Findings,
+    /// The page of each table that does not fit.
+    turns: usize,
     /// The reason if the last request failed.
     error: Option<String>,
 }
@@ -37,7 +40,15 @@ impl Page {
         let labels = snapshot.labels();
         let mut findings = Findings::default();
         findings.update(&snapshot, &labels);
-        Self { snapshot, labels, rates, findings, error: None }
+        Self { snapshot, labels, rates, findings, turns: 0, error: None }
+    }
+
+    pub(super) fn on_key(&mut self, key: KeyCode) {
+        match key {
+            KeyCode::PageDown => self.turns += 1,
+            KeyCode::PageUp => self.turns = self.turns.saturating_sub(1),
+            key => self.findings.on_key(key),
+        }
     }
 
     /// Shows a new snapshot. After an error, the previous one stays visible.
@@ -68,7 +79,7 @@ pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
         body.push(Line::from("The locks and jobs below may be out of date").bold());
     }
     let tables = vec![locks(page), jobs(snapshot.jobs(), labels), machines(page)];
-    body.extend(table::stack(tables, width, room.saturating_sub(body.len())));
+    body.extend(table::stack(tables, page.turns, width, room.saturating_sub(body.len())));
 
     rows.extend(body.into_iter().map(|line| if is_old { line.dim() } else { line }));
     rows.resize(height.saturating_sub(1), Line::default());
@@ -229,7 +240,6 @@ fn rate(rate: Option<f64>) -> String {
 mod tests {
     use super::{super::snapshot::Work, *};
     use crate::report::{Detail, MemberList};
-    use crossterm::event::KeyCode;
     use roundelay_client::api::v1::{self, Severity};
     use std::time::Instant;
 
@@ -330,12 +340,16 @@ mod tests {
         let rows = drawn(&page, 80, 24);
         assert_eq!(rows[2..4], ["▸ disk is full", "disk slow disk"]);
         assert!(rows[6].starts_with("nightly web1"), "{rows:#?}");
-        assert_eq!(rows[18], "… and 9 more; `roundelay top --once` lists all");
+        assert_eq!(rows[18], "… and 9 more; press PageDown to see them");
         assert!(rows[22].starts_with("web1 up"), "{rows:#?}");
 
-        page.findings.on_key(KeyCode::Enter);
+        page.on_key(KeyCode::PageDown);
+        let screens = [rows, drawn(&page, 80, 24)].concat();
+        assert_eq!(screens.iter().filter(|row| row.starts_with("idle")).count(), 20);
+
+        page.on_key(KeyCode::Enter);
         assert_eq!(drawn(&page, 80, 24)[2..4], ["▾ disk is full", "disk: is full; make room"]);
-        page.findings.on_key(KeyCode::Down);
+        page.on_key(KeyCode::Down);
         assert_eq!(drawn(&page, 80, 24)[4], "… `roundelay top --once` explains all");
 
         for size in 0..10 {

@@ -18,13 +18,22 @@ pub(super) struct Table {
     pub(super) urgent: usize,
 }
 
-/// Draws the tables that have rows, in at most `height` lines.
-pub(super) fn stack(mut tables: Vec<Table>, width: usize, height: usize) -> Vec<Line<'static>> {
+/// Draws the tables that have rows, in at most `height` lines. One that does not fit shows this page.
+pub(super) fn stack(
+    mut tables: Vec<Table>,
+    page: usize,
+    width: usize,
+    height: usize,
+) -> Vec<Line<'static>> {
     tables.retain(|table| !table.rows.is_empty());
 
     // Each table has an empty line and a header.
     let heights = share(&tables, height.saturating_sub(2 * tables.len()));
-    tables.into_iter().zip(heights).flat_map(|(table, height)| table.draw(width, height)).collect()
+    tables
+        .into_iter()
+        .zip(heights)
+        .flat_map(|(table, height)| table.draw(page, width, height))
+        .collect()
 }
 
 /// Deals the lines to the tables in turn: two to each, then for their urgent rows, then for the others.
@@ -49,12 +58,15 @@ fn share(tables: &[Table], mut left: usize) -> Vec<usize> {
 }
 
 impl Table {
-    /// The last of `height` rows counts the hidden ones.
-    fn draw(self, width: usize, height: usize) -> Vec<Line<'static>> {
+    /// The last of `height` rows says how to see the hidden ones. After its last page, a table begins again.
+    fn draw(self, page: usize, width: usize, height: usize) -> Vec<Line<'static>> {
         let count = self.rows.len();
         let shown = if count <= height { count } else { height.saturating_sub(1) };
         let header = self.header.map(|name| Span::from(name).bold());
-        let cells: Vec<_> = [header].into_iter().chain(self.rows.into_iter().take(shown)).collect();
+
+        let first = page % count.div_ceil(shown.max(1)) * shown;
+        let rows = self.rows.into_iter().skip(first).take(shown);
+        let cells: Vec<_> = [header].into_iter().chain(rows).collect();
 
         // One space separates the columns.
         let mut columns = Columns::measure(&cells, Span::width);
@@ -63,10 +75,13 @@ impl Table {
         let mut lines = vec![Line::default()];
         lines.extend(cells.iter().map(|cells| line(cells, &columns)));
         if shown < count {
-            let hidden = grouped((count - shown) as u64);
-            lines.push(
-                Line::from(format!("… and {hidden} more; `roundelay top --once` lists all")).dim(),
-            );
+            let hidden = grouped((count + 1 - cells.len()) as u64);
+            let way = if shown > 0 {
+                "press PageDown to see them"
+            } else {
+                "`roundelay top --once` lists all"
+            };
+            lines.push(Line::from(format!("… and {hidden} more; {way}")).dim());
         }
         lines
     }

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Says that the group has no quorum.
-pub const NO_MAJORITY: &str = "no majority is reachable, so locks and messages wait";
+pub const NO_MAJORITY: &str = "no majority is reachable, so locks and ordered messages wait";
 
 impl Printable for Report {
     fn describe(&self) -> String {
@@ -122,13 +122,13 @@ fn quorum(state: QuorumState, unheard: &[String], needs: Option<&str>, force: &s
         // decide the next view (V5).
         (QuorumState::Regained, _) => {
             return format!(
-                "a majority is reachable again, but not {missing}. If locks and messages keep waiting, \
+                "a majority is reachable again, but not {missing}. If locks and ordered messages keep waiting, \
                  start {missing}"
             );
         }
         (QuorumState::Lost, []) => return NO_MAJORITY.into(),
         (QuorumState::Lost, _) => {
-            format!("no majority without {missing}, so locks and messages wait")
+            format!("no majority without {missing}, so locks and ordered messages wait")
         }
     };
 

@@ -145,10 +145,14 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The time of publication on the own clock, if the node has fetched this rumor later.
+    /// The time of publication on the own clock, in milliseconds since 1970.
+    pub(crate) fn own_time_ms(self) -> u64 {
+        self.block.arrived.wall_ms.saturating_sub(self.stamp().age_ms)
+    }
+
+    /// The same, if the node has fetched this rumor later.
     pub(crate) fn fetched_from_ms(self) -> Option<u64> {
-        let age_ms = self.stamp().age_ms;
-        (age_ms > 0).then(|| self.block.arrived.wall_ms.saturating_sub(age_ms))
+        (self.stamp().age_ms > 0).then(|| self.own_time_ms())
     }
 
     pub(crate) fn is_passed_by(self, cursor: &Cursor) -> bool {

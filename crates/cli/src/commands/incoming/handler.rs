@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     args::receive::{Handle, OnFailure},
+    commands::program::is_program,
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
@@ -16,14 +17,10 @@ use roundelay_program::{
     Shutdown, Usage,
     output::{Output, to_json},
 };
-use rustix::{
-    fs::{Access, access},
-    process::{Pid, Signal, kill_process_group, test_kill_process_group},
-};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::Serialize;
 use std::{
     cell::Cell,
-    env,
     fs::File,
     io,
     os::unix::process::ExitStatusExt as _,
@@ -264,15 +261,6 @@ impl Drop for ProcessGroup {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
     }
-}
-
-fn is_program(program: &Path) -> bool {
-    let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
-    if program.components().count() > 1 {
-        return is_executable(program);
-    }
-    env::var_os("PATH")
-        .is_none_or(|dirs| env::split_paths(&dirs).any(|dir| is_executable(&dir.join(program))))
 }
 
 fn variables(item: &Item) -> Vec<(&'static str, String)> {

@@ -141,6 +141,13 @@ fn repeating_caller_waits_for_its_agent_and_for_the_first_time() {
 }
 
 #[test]
+fn repeating_caller_warns_of_a_missing_program() {
+    let group = Group::new(1);
+    let caller = group.spawn(0, &format!("{YEARLY} --repeat -- ./missing.sh"));
+    caller.wait_stderr("./missing.sh is not an executable file");
+}
+
+#[test]
 fn attempts_count_on_all_machines_and_failures_stay_visible() {
     let group = with_observer();
     let failing = format!("{YEARLY} --attempts 2 --quiet -- sh -c echo started >> ran; exit 7");
