@@ -29,13 +29,16 @@ def test_value_of_an_earlier_version_may_be_old_as_with_get(fake: FakeAgent) -> 
     assert read_flags(fake, VALUE, PLAIN) == [True, False]
 
 
-def test_incomplete_period_is_only_a_warning(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize("start", [{"since": 60}, {"last": 5}, {}], ids=["since", "last", "once"])
+def test_incomplete_period_is_only_a_warning(
+    fake: FakeAgent, start: dict[str, int], caplog: pytest.LogCaptureFixture
+) -> None:
     events = [
         {"cursor": b"\x01", "is_incomplete": True},
         {"cursor": b"\x01", "rumors": [PLAIN], "is_last": True},
     ]
     fake.methods["Listen"] = lambda *_: iter(events)
 
-    with roundelay.subscribe(since=60, once=True) as messages:
+    with roundelay.subscribe(**start, once=True) as messages:
         assert [message.missed for message in messages] == [0]
     assert "messages of this period may be missing" in caplog.text

@@ -195,6 +195,7 @@ def test_future_start_is_no_restore(caplog: pytest.LogCaptureFixture) -> None:
 
     with roundelay.deliveries(start, name="app") as messages:
         wait_until(lambda: f"has not reached position {start}" in caplog.text)
+        assert "read from position 1, with a new name" in caplog.text
         for text in ("one", "two", "three"):
             roundelay.send(text)
         assert next(messages).text == "three"

@@ -213,12 +213,17 @@ def test_gaps_are_reported(
 ) -> None:
     monkeypatch.setenv("ROUNDELAY_AGENT", Machine(stack, "web1").start().address)
     roundelay.subscribe("news", name="reader").close()
+    # An agent would keep a smaller message of a quiet topic.
+    roundelay.publish("news", bytes(3 << 20))
     # Together they are more than an agent stores.
     for _ in range(10):
         roundelay.publish("filler", bytes(15 << 20))
 
+    with roundelay.subscribe("news", name="reader", once=True) as rumors:
+        assert list(rumors) == []
+    assert "messages are missing: published by web1" in caplog.text
+
     with roundelay.subscribe("news", name="reader") as rumors:
-        wait_until(lambda: "messages are missing: published by web1" in caplog.text)
         roundelay.publish("news", "after the gap")
         assert next(rumors).missed > 0
 

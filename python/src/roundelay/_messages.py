@@ -30,7 +30,7 @@ class Rumor(_Content):
     sequence: int
     """Its number, counted since that node started."""
     missed: int
-    """At most this many rumors are missing before this one, on any topic. They are no longer stored."""
+    """At most this many rumors are missing before this one. They are no longer stored."""
     time: datetime | None = field(default=None, compare=False, repr=False)
     """When it was published, on the clock of its origin. Agents up to version 0.1.1 do not report this."""
     retained: bool = field(default=False, compare=False, repr=False)

@@ -83,6 +83,29 @@ class Gap(NamedTuple):
     last: int
 
 
+class Lag:
+    """Tells an agent that is slow from a group that has lost messages."""
+
+    def __init__(self) -> None:
+        #: The position at which the agent is idle, and since when.
+        self._idle: tuple[int, float] | None = None
+
+    def on_status(self, status: Proto, known: int, now: float) -> Verdict:
+        """Judges whether the agent has a position that is known to have existed."""
+        end = length(status)
+        since = self._idle[1] if self._idle and self._idle[0] == end else now
+        self._idle = None
+        if end >= known:
+            return Verdict.OWN
+
+        # An agent that is only slow makes progress, or says what it waits for.
+        if status.changing or status.HasField("order_wait") or doubt_of(status):
+            return Verdict.BEHIND
+
+        self._idle = (end, since)
+        return Verdict.RESTORED if now >= since + LAG_MAX else Verdict.BEHIND
+
+
 class Reader:
     """The progress of one reader, across calls and restarts."""
 
@@ -97,8 +120,9 @@ class Reader:
         self.was_reached = self.fingerprint is not None or self.next != start
         #: The position that the current call delivers next.
         self._awaited = 0
-        #: The position at which the agent is idle, and since when.
-        self._idle: tuple[int, float] | None = None
+        #: The last position that the agent has sent since the reader has connected, or 0.
+        self.received = 0
+        self._lag = Lag()
 
     def restart(self) -> None:
         """Returns to position 1, because the reader cannot know where two histories part."""
@@ -108,7 +132,7 @@ class Reader:
         self._is_unproven = False
         self.was_reached = True
         self._awaited = 0
-        self._idle = None
+        self.on_connect()
 
     def position(self) -> OrderPosition | None:
         return OrderPosition(self.group, self.next, self.fingerprint) if self.group and self.next else None
@@ -118,14 +142,15 @@ class Reader:
         return self._awaited > position
 
     def on_connect(self) -> None:
-        """Keeps the time without an agent from counting as idle."""
-        self._idle = None
+        """Forgets how far the agent was. The time without an agent does not count as idle."""
+        self.received = 0
+        self._lag = Lag()
 
     def on_status(self, status: Proto, now: float) -> Verdict:
         # An observer without a member does not know which messages are new.
         lacks_start = self.next is None and is_searching(status)
         if status.view == 0 or status.group == 0 or status.provisional or lacks_start:
-            self._idle = None
+            self._lag = Lag()
             return Verdict.WAIT
 
         group = Group(status.group, status.view // EPOCH_VIEWS, status.origin or None)
@@ -140,7 +165,7 @@ class Reader:
         self.group = group
         self.next = self.next or int(status.position) + 1
         self.was_reached |= self.next <= length(status) + 1
-        return self._judge_lag(status, now)
+        return self._lag.on_status(status, self._seen(), now)
 
     def open(self) -> int:
         """Begins a call. Returns the first position to ask for, or 0 for new messages.
@@ -171,6 +196,7 @@ class Reader:
             self._is_unproven &= self.fingerprint != found
             self.fingerprint = found
 
+        self.received = last
         self._awaited = last + 1
         if last < wanted:
             return Step.SKIP
@@ -191,21 +217,6 @@ class Reader:
         """Returns the last position that is known to have existed, or 0."""
         passed = self.next - 1 if self.next and self.was_reached else 0
         return max(passed, self.fingerprint.position if self.fingerprint else 0)
-
-    def _judge_lag(self, status: Proto, now: float) -> Verdict:
-        """Tells an agent that is slow from a group that has lost messages."""
-        end = length(status)
-        since = self._idle[1] if self._idle and self._idle[0] == end else now
-        self._idle = None
-        if end >= self._seen():
-            return Verdict.OWN
-
-        # An agent that is only slow makes progress, or says what it waits for.
-        if status.changing or status.HasField("order_wait") or doubt_of(status):
-            return Verdict.BEHIND
-
-        self._idle = (end, since)
-        return Verdict.RESTORED if now >= since + LAG_MAX else Verdict.BEHIND
 
 
 def length(status: Proto) -> int:

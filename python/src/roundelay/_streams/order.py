@@ -11,7 +11,7 @@ from .._io.call import CallError, Code
 from .._io.steps import Steps
 from .._messages import Message
 from .._status import SETTLE_TIMEOUT, Doubt, doubt_of, is_searching
-from .history import Gap, OrderPosition, Reader, Step, Verdict, length
+from .history import Gap, Lag, OrderPosition, Reader, Step, Verdict, length
 from .inbox import Inbox
 from .link import Link
 from .place import Stored
@@ -19,14 +19,20 @@ from .watch import Watch
 
 REPLACED = "a new group has replaced the old one, whose last messages may be missing"
 RESTORED = "the group has lost messages that this reader has passed, as after a restore from a backup"
+FORGOTTEN_END = (
+    "the agent no longer has all messages that it had when this reader began, so the output is incomplete; "
+    "its group was replaced, or restored from a backup"
+)
+#: A name that has a place ignores `start`.
+READ_AGAIN = "read from position 1, with a new name if the stream has one"
 OVERTAKEN = (
     "the agent at %s has only just reached position %s, where this reader continues; if its group was "
-    "restored from a backup, earlier positions have new messages, so read from position 1"
+    f"restored from a backup, earlier positions have new messages, so {READ_AGAIN}"
 )
 PASSED = "the group may have lost positions %d to %d, which this reader has already passed"
 UNPROVEN = (
     "the agent at %s no longer has this reader's last message to compare; if its group was restored from a "
-    "backup, read from position 1"
+    f"backup, {READ_AGAIN}"
 )
 
 _log = logging.getLogger("roundelay")
@@ -46,6 +52,8 @@ class Order:
         self._search = Deadline(max((timeout or 0) - 1, 0))
         #: The position at which a stream with `once` ends.
         self._end: int | None = None
+        #: Whether a reset has taken the first end away, and the application has not heard of it yet.
+        self._is_cut_short = False
         self._start = start or (1 if once else None)
         self._reader = Reader(self._start)
         self._is_reset = False
@@ -78,6 +86,8 @@ class Order:
                     raise
                 if self._reader.was_reached:
                     self._reset(REPLACED)
+                    # The error tells the application.
+                    self._is_cut_short = False
                     yield from inbox.add([Refused(failed.details)])
             yield RETRY
 
@@ -86,11 +96,14 @@ class Order:
         settling = Deadline(SETTLE_TIMEOUT)
         patience = Deadline(RESTART_MAX if self._once else None)
         was_behind = False
+        end_lag = Lag()
         while True:
             status = yield from link.status()
             link.confirm()
 
             match (yield from self._judge(link, status)):
+                case Verdict.OWN if self._lacks_end(link, status, end_lag, patience):
+                    pass
                 case Verdict.OWN:
                     # Without a fingerprint, nothing tells an agent that was slow from new messages.
                     if was_behind and self._reader.fingerprint is None and not self._is_reset:
@@ -128,6 +141,15 @@ class Order:
                 return Verdict.WAIT
 
         return self._reader.on_status(status, time.monotonic())
+
+    def _lacks_end(self, link: Link, status: _api.Proto, lag: Lag, patience: Deadline) -> bool:
+        """Whether the agent has yet to reach the end of an earlier call. Raises if it does not get there."""
+        verdict = lag.on_status(status, self._end or 0, time.monotonic())
+        if verdict is Verdict.RESTORED:
+            raise Unavailable(FORGOTTEN_END)
+        if verdict is Verdict.BEHIND and patience.left() == 0:
+            raise Unavailable(f"the agent at {link.address} {doubt_of(status) or Doubt.BEHIND}")
+        return verdict is Verdict.BEHIND
 
     def _begins_without_group(self, link: Link, status: _api.Proto, settling: Deadline) -> bool:
         """Decides whether a new stream may begin at an agent that is still looking for its group."""
@@ -171,16 +193,21 @@ class Order:
                     deliveries.cancel()
                     self._reset(RESTORED)
                     return False
+
+        if self._is_cut_short:
+            raise Unavailable(FORGOTTEN_END)
         return True
 
     def _add_message(self, message: _api.Proto, inbox: Inbox[Message]) -> Steps[None]:
         item = Message(message.payload, message.position, message.sender, self._is_reset)
         self._is_reset = False
+        self._is_cut_short = False
         yield from inbox.add([item], self._position())
 
     def _reset(self, reason: str) -> None:
         _log.warning("%s; ordered messages start at position 1 again", reason)
         self._reader.restart()
+        self._is_cut_short |= self._end is not None
         self._end = None
         self._is_reset = True
 
@@ -193,10 +220,13 @@ class Order:
         if doubt := doubt_of(status):
             return doubt
 
+        # Newer messages may have overtaken the status.
+        reached = max(length(status), self._reader.received)
+
         # A restored group that is never idle looks like a slow agent, so the reader can only warn.
-        if (self._reader.next or 0) > length(status) + 1:
+        if (self._reader.next or 0) > reached + 1:
             return (
                 f"has not reached position {self._reader.next}, at which this reader starts; if the group "
-                "was replaced or restored from a backup, read from position 1"
+                f"was replaced or restored from a backup, {READ_AGAIN}"
             )
         return None

@@ -90,6 +90,8 @@ class Rumors:
         #: The short cursor and the values that have arrived. The next call continues after them.
         self._cursor: bytes | None = None
         self._received = Ledger()
+        #: The end for `once`, as the first call has fixed it. Up to version 0.1.5, the agent sends none.
+        self._end = b""
 
         self._wants_earlier = bool(self._start) or once
         self._has_message = False
@@ -120,12 +122,15 @@ class Rumors:
             "values": True,
             "tracks_values": True,
             "once": self._once,
+            "end": self._end,
         }
         events = yield from link.open("Listen", self._topics.fields() | options | self._start)
 
         try:
             event = first = yield from link.next(events)
         except CallError as failed:
+            if failed.code == Code.OUT_OF_RANGE and _api.is_refusal(failed):
+                raise Unavailable(failed.details) from None
             if failed.code != Code.UNIMPLEMENTED:
                 raise
             return (yield from self._read_without_cursor(link, inbox))
@@ -164,6 +169,7 @@ class Rumors:
     def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor], has_doubt: bool) -> Steps[None]:
         cursor = Cursor(event.cursor)
         self._cursor = cursor.short()
+        self._end = self._end or event.end
         self._received.name(cursor.topics)
         for rumor in event.rumors:
             if rumor.version:
@@ -177,7 +183,11 @@ class Rumors:
             _log.warning(KEPT, event.kept_values)
 
         positions = inbox.bookmark.place.progress.receive(event.rumors, cursor) if inbox.bookmark else []
-        yield from inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
+
+        # Only a message can carry a gap to the application. Until one arrives, a name stays before the gap,
+        # so that the agent reports it to the next run again.
+        if event.rumors or not self._missed:
+            yield from inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
 
     def _check_features(self, link: Link) -> Steps[None]:
         """An earlier version would take a list for all topics, and never end."""
