@@ -49,14 +49,18 @@ func (f *follower) listen() error {
 	return err
 }
 
-// handle saves the cursor last. After a crash in between, the message comes again.
+// handle saves the cursor only after it has written the event. After a crash in between, the message comes again.
 func (f *follower) handle(event *ListenEvent) error {
 	f.isWaiting = false
 	for _, gap := range event.Gaps {
-		fmt.Fprintf(os.Stderr, "up to %d messages are no longer stored\n", gap.Count)
+		if _, err := fmt.Fprintf(os.Stderr, "up to %d messages are no longer stored\n", gap.Count); err != nil {
+			return err
+		}
 	}
 	for _, rumor := range event.Rumors {
-		fmt.Printf("%q\n", rumor.Payload)
+		if _, err := fmt.Printf("%q\n", rumor.Payload); err != nil {
+			return err
+		}
 	}
 
 	draft, err := os.OpenFile(f.file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)

@@ -30,6 +30,17 @@ function isTransient({ code, metadata }) {
 }
 
 /**
+ * Waits until a line has left this process. `console.log` only queues it while a pipe is full, and hides errors.
+ * @param {NodeJS.WriteStream} stream
+ * @param {string} line
+ */
+function print(stream, line) {
+  return new Promise((resolve, reject) => {
+    stream.write(`${line}\n`, (error) => (error ? reject(error) : resolve(undefined)));
+  });
+}
+
+/**
  * Handles the events of one call. After a crash between a message and its cursor, that message comes again.
  * @param {string} topic
  * @param {string} file
@@ -39,8 +50,8 @@ async function listen(topic, file) {
 
   for await (const event of agent.listen({ topic, ...start })) {
     isWaiting = false;
-    for (const gap of event.gaps) console.error(`up to ${gap.count} messages are no longer stored`);
-    for (const rumor of event.rumors) console.log(JSON.stringify(rumor.payload.toString()));
+    for (const gap of event.gaps) await print(process.stderr, `up to ${gap.count} messages are no longer stored`);
+    for (const rumor of event.rumors) await print(process.stdout, JSON.stringify(rumor.payload.toString()));
 
     writeFileSync(`${file}.new`, event.cursor, { flush: true });
     renameSync(`${file}.new`, file);
@@ -50,6 +61,9 @@ async function listen(topic, file) {
 const [topic, file] = process.argv.slice(2);
 const agent = connect(process.env.ROUNDELAY_AGENT ?? "127.0.0.1:7464");
 let isWaiting = false;
+
+// `print` gets the same error.
+process.stdout.on("error", () => {});
 
 try {
   if (!file) throw new Error("usage: node follow.mjs TOPIC FILE");

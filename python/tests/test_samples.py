@@ -3,6 +3,7 @@
 import re
 import shutil
 import signal
+import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -168,3 +169,45 @@ def test_follower_misses_and_repeats_nothing(
     roundelay.publish(topic, "meanwhile", agent=remote)
     with Process(*follower, topic, cursor) as program:
         assert next(line for line in program.stdout if "last" not in line) == '"meanwhile"\n'
+
+
+@pytest.mark.usefixtures("other")
+def test_follower_loses_nothing_behind_a_blocked_pipe(follower: Command, topic: str, tmp_path: Path) -> None:
+    cursor = tmp_path / "cursor"
+    # Together they are more than a pipe holds.
+    sent = [f"{number:<10000}" for number in range(30)]
+
+    with Process(*follower, topic, cursor) as program:
+        wait_until(cursor.exists)
+        for text in sent:
+            roundelay.publish(topic, text)
+
+        # A follower that does not wait for its output gets ahead in this time.
+        time.sleep(0.5)
+        program.terminate()
+        program.wait()
+        lines = list(program.stdout)
+
+    roundelay.publish(topic, "end")
+    with Process(*follower, topic, cursor) as program:
+        lines += iter(program.stdout.readline, '"end"\n')
+    assert [text[:2] for text in sent if f'"{text}"\n' not in lines] == []
+
+
+@pytest.mark.usefixtures("other")
+def test_follower_keeps_a_message_that_it_cannot_write(follower: Command, topic: str, tmp_path: Path) -> None:
+    cursor = tmp_path / "cursor"
+
+    with (
+        Path("/dev/full").open("w") as full,
+        subprocess.Popen([*follower, topic, cursor], stdout=full) as program,
+    ):
+        try:
+            wait_until(cursor.exists)
+            roundelay.publish(topic, "kept")
+            assert program.wait(20) == 1
+        finally:
+            program.kill()
+
+    with Process(*follower, topic, cursor) as program:
+        assert next(program.stdout) == '"kept"\n'
