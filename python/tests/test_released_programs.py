@@ -34,6 +34,11 @@ BATCH = 10
 #: gets this many further runs by itself, and one of them may be unexpected, too.
 REPEATS = 9
 
+LISTED = tomllib.loads(DIFFERENCES.read_text()).get("difference", [])
+#: The listed tests that wait without a limit for an old behavior, and the seconds after which they fail.
+ENDLESS = {test for each in LISTED if each.get("is_endless") for test in each["tests"]}
+ENDLESS_TIMEOUT = 30
+
 #: The tests that each released client runs with this agent.
 BASIC_TESTS = ["test_lock.py", "test_messages.py"]
 
@@ -190,6 +195,7 @@ def run_tests(home: Path, tests: list[str], marks: str = "not slow") -> dict[str
 
     # Some tests catch every exception, so the timeout of pytest cannot end them.
     command = ["timeout", "600", sys.executable, "-m", "pytest", "-m", marks, "--verbose", "--tb=short"]
+    command += [f"--timeout={ENDLESS_TIMEOUT}"] if ENDLESS.issuperset(tests) else []
     command += [test.removeprefix(f"{commit}/") for test in tests]
 
     # A test that names no agent must not reach the developer's own.
@@ -255,9 +261,9 @@ def repeat_suspects(home: Path, errors: dict[str, str | None], known: dict[str, 
 
 def check(home: Path, tests: list[str], known: dict[str, str]) -> None:
     """Fails unless exactly the known tests fail, each with its error."""
-    batches = []
+    batches = [[test] for test in tests if test in ENDLESS]
     for _, group in groupby(tests, lambda test: test.partition("/")[0]):
-        names = list(group)
+        names = [test for test in group if test not in ENDLESS]
         batches += [names[start : start + BATCH] for start in range(0, len(names), BATCH)]
 
     errors = {}
@@ -312,9 +318,8 @@ def test_released_tests_pass_with_this_client(tmp_path: Path) -> None:
             tests = [f"{commit}/{name}" for name in (*changed, PROBE_TEST)] + tests
         covered.update(public.values())
 
-    differences = tomllib.loads(DIFFERENCES.read_text()).get("difference", [])
-    assert all(each["reason"] and each["error"] for each in differences)
-    check(tmp_path, tests, {test: each["error"] for each in differences for test in each["tests"]})
+    assert all(each["reason"] and each["error"] for each in LISTED)
+    check(tmp_path, tests, {test: each["error"] for each in LISTED for test in each["tests"]})
 
 
 def test_break_in_the_client_is_found(tmp_path: Path) -> None:
