@@ -56,9 +56,10 @@ def main() -> int:
 
 def _write(page: Path, name: str, results: Results) -> None:
     """Replaces the table and the plot that show a benchmark."""
+    readme = page.parent.parent / "bench/README.md"
     for title, benchmarks in catalog.TABLES.items():
         if name in benchmarks:
-            table.write(page, title, results)
+            table.write(readme if title == catalog.WITHOUT_PEER else page, title, results)
 
     if name in catalog.COMPARISON:
         plot.write(page.parent / "images/comparison.svg", results)

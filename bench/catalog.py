@@ -261,4 +261,10 @@ FLEET = {
 }
 
 ALL = COMPARISON | SHORT | FLEET
-TABLES = {"comparison": COMPARISON, "other results": SHORT | FLEET}
+#: The title of the table in bench/README.md. The other tables are in the manual.
+WITHOUT_PEER = "results without a peer"
+TABLES = {
+    "comparison": {name: it for name, it in COMPARISON.items() if it.peers},
+    "other results": {name: it for name, it in (SHORT | FLEET).items() if it.peers},
+    WITHOUT_PEER: {name: it for name, it in ALL.items() if not it.peers},
+}

@@ -1,9 +1,8 @@
 """Markdown tables: a detailed one for the terminal, and short ones for the manual."""
 
-from itertools import zip_longest
 from pathlib import Path
 
-from .catalog import ALL, TABLES, Row
+from .catalog import ALL, TABLES, WITHOUT_PEER, Row
 from .results import Results, advantage, figure, rounded, series, verdict
 from .rounds import CURRENT, Result
 
@@ -32,23 +31,34 @@ def write(page: Path, title: str, results: Results) -> None:
     _, below = rest.split(end)
 
     benchmarks = TABLES[title]
-    table = _short(results.of(benchmarks))
+    measured = results.of(benchmarks)
+    table = _without_peers(measured) if title == WITHOUT_PEER else _with_peers(measured)
     page.write_text(f"{above}{begin}\n{results.caption(benchmarks)}\n\n{table}\n{end}{below}")
 
 
-def _short(results: dict[str, Result]) -> str:
+def _without_peers(results: dict[str, Result]) -> str:
+    lines = [
+        ["" if index else f"`{name}`", row.text, figure(result, row, CURRENT)]
+        for name, result in results.items()
+        for index, row in enumerate(ALL[name].rows)
+    ]
+    return _markdown(["name", "what", "Roundelay"], lines)
+
+
+def _with_peers(results: dict[str, Result]) -> str:
     """Has a line for each peer, so that a cell has one figure."""
     lines = []
     for name, result in results.items():
-        for index, row in enumerate(ALL[name].rows):
-            own = ["" if index else f"`{name}`", row.text, figure(result, row, CURRENT)]
+        for row in ALL[name].rows:
+            own = [row.text, figure(result, row, CURRENT)]
             peers = [
                 [result.label(peer), figure(result, row, peer), verdict(advantage(result, row, peer))]
                 for peer in result.peers
             ]
-            lines += [[*left, *right] for left, right in zip_longest([own], peers, fillvalue=["", "", ""])]
+            first, *others = peers or [["", "", ""]]
+            lines += [[*own, *first], *(["", "", *other] for other in others)]
 
-    return _markdown(["name", "what", "Roundelay", "peer", "its figure", "Roundelay is"], lines)
+    return _markdown(["what", "Roundelay", "peer", "its figure", "Roundelay is"], lines)
 
 
 def _with_verdicts(result: Result, row: Row, version: str) -> str:

@@ -264,7 +264,7 @@ def test_runs_on_one_machine_are_merged_into_the_page(tmp_path: Path) -> None:
     )
 
     assert caption == "Roundelay 1.0, measured on Monday on a laptop."
-    assert [row.removesuffix(" |").split(" | ")[2:] for row in rows.splitlines()[2:]] == [
+    assert [row.removesuffix(" |").split(" | ")[1:] for row in rows.splitlines()[2:]] == [
         ["2 s", "peer 2.1", "3 s", "1.5 \N{MULTIPLICATION SIGN} better"],
         ["9 s", "peer 2.1", "4 s", "2.2 \N{MULTIPLICATION SIGN} worse"],
         ["0 %", "peer 2.1", "0 %", ""],
@@ -283,6 +283,18 @@ def test_plot_gives_a_win_and_an_equal_loss_the_same_bar(tmp_path: Path) -> None
     assert float(win.attrib["x"]) == float(loss.attrib["x"]) + float(loss.attrib["width"])
     assert float(win.attrib["width"]) == float(loss.attrib["width"]) > 0
     assert {"peer 2.1", catalog.ALL["send"].difference} <= {it.text for it in picture.iter()}
+
+
+def test_result_without_a_peer_goes_into_the_readme(tmp_path: Path) -> None:
+    manual, readme = (tmp_path / "docs/performance.md", tmp_path / "bench/README.md")
+    for page in (manual, readme):
+        page.parent.mkdir()
+        shutil.copy(ROOT / page.relative_to(tmp_path), page)
+    done = bench(tmp_path, "stored", "--write", manual)
+
+    assert done.returncode == 0, done.stderr
+    assert re.search(r"stated sizes.\n\n.*\n.*\n\| `stored` \| .* bytes \|\n\n", readme.read_text())
+    assert manual.read_text() == (ROOT / "docs/performance.md").read_text()
 
 
 def test_write_replaces_the_table_and_the_plot(tmp_path: Path) -> None:
