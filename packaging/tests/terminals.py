@@ -1,4 +1,4 @@
-"""Usage: terminals.py PAGE. Runs the examples of a page in the current directory.
+"""Usage: terminals.py PAGE [--all-lines]. Runs the examples of a page in the current directory.
 
 The examples use fixed ports and leave processes behind, so test_examples.py starts this in new namespaces.
 """
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import zip_longest
 from pathlib import Path
 
-from transcripts import Block, Step, blocks, is_same_line, is_same_output
+from transcripts import Block, Step, blocks, hidden_lines, is_same_line, is_same_output, lines
 
 #: The agents that the guides take for granted. Each has a terminal of the same name.
 AGENTS = {"web1": "127.0.0.1:7464", "web2": "127.0.0.1:7465", "web3": "127.0.0.1:7466"}
@@ -47,6 +47,7 @@ class Terminal:
         self._state.touch()
         self._log = self._state.with_suffix(".log")
         self._seen = 0
+        self._shown: list[str] = []
         self._program: subprocess.Popen[str] | None = None
 
     def run(self, command: str) -> subprocess.CompletedProcess[str]:
@@ -64,6 +65,7 @@ class Terminal:
     def start(self, command: str) -> None:
         self.stop()
         self._seen = 0
+        self._shown = []
 
         with self._log.open("w") as log:
             self._program = subprocess.Popen(
@@ -82,13 +84,21 @@ class Terminal:
 
     def expect(self, shown: str) -> None:
         """Waits until the program prints this line, after the one that was expected before."""
+        self._shown.append(shown)
         for _ in attempts():
-            *complete, _partial = self._log.read_text(errors="replace").split("\n")
-            for printed in complete[self._seen :]:
+            for printed in self.printed()[self._seen :]:
                 self._seen += 1
                 if is_same_line(shown, printed):
                     return
         sys.exit(f"the page shows:\n{shown}\nbut {self._log.name} has:\n{self._log.read_text()}")
+
+    def printed(self) -> list[str]:
+        """The complete lines of the running program."""
+        return self._log.read_text(errors="replace").split("\n")[:-1] if self._program else []
+
+    def check_all_lines(self, reports: list[str]) -> None:
+        if self._shown and (hidden := hidden_lines(self._shown, self.printed(), reports)):
+            sys.exit("\n".join([f"the page lacks these lines of {self._log.name}:", *hidden]))
 
     def stop(self) -> None:
         if self._program:
@@ -122,10 +132,12 @@ def start_group() -> None:
         terminal.expect("in the group; view 1: web… web… web…")
 
 
-def check_command(terminal: Terminal, step: Step, may_fail: bool, repeats: bool) -> None:
+def check_command(terminal: Terminal, step: Step, may_fail: bool, repeats: bool, all_lines: bool) -> None:
     for _ in attempts():
         done = terminal.run(step.line)
-        if (may_fail or done.returncode == 0) and is_same_output(step.shown, done.stdout, done.stderr):
+        is_same = is_same_output(step.shown, done.stdout, done.stderr)
+        hides_notes = all_lines and hidden_lines([], lines(done.stderr), step.shown)
+        if (may_fail or done.returncode == 0) and is_same and not hides_notes:
             return
         if not repeats:
             break
@@ -134,13 +146,20 @@ def check_command(terminal: Terminal, step: Step, may_fail: bool, repeats: bool)
     sys.exit(f"the page shows:\n{shown}\nbut it exits with {done.returncode}:\n{done.stdout}{done.stderr}")
 
 
-def play(block: Block, terminals: Terminals) -> None:
+def expect_anywhere(shown: str, terminals: Terminals) -> None:
+    for _ in attempts():
+        if any(is_same_line(shown, line) for terminal in terminals.values() for line in terminal.printed()):
+            return
+    sys.exit(f"the page shows:\n{shown}\nbut no program prints that")
+
+
+def play(block: Block, terminals: Terminals, all_lines: bool) -> None:
     steps = block.steps()
     for step, following in zip_longest(steps, steps[1:]):
         terminal = terminals[step.terminal]
         if step.prompt == "$" and block.mark not in ("keeps running", "runs in"):
             may_fail = following is not None and following.line == "echo $?"
-            check_command(terminal, step, may_fail, repeats=block.mark == "eventually")
+            check_command(terminal, step, may_fail, repeats=block.mark == "eventually", all_lines=all_lines)
             continue
 
         if step.prompt == "$":
@@ -151,7 +170,7 @@ def play(block: Block, terminals: Terminals) -> None:
             terminal.expect(line)
 
 
-def main(page: str) -> None:
+def main(page: str, all_lines: bool) -> None:
     for name, script in SCRIPTS.items():
         install(name, f"#!/bin/sh\n{script}\n")
     if "\nweb1$ " in page:
@@ -159,15 +178,24 @@ def main(page: str) -> None:
 
     terminals = Terminals()
     for section in page.split("\n## "):
+        reports: list[str] = []
         for block in blocks(section):
             if block.mark == "file":
                 install(block.argument, block.text)
+            elif block.mark == "at any time":
+                reports += lines(block.text)
             elif block.has_steps() and block.mark not in ("not run", "tested by"):
-                play(block, terminals)
+                play(block, terminals, all_lines)
+
+        for report in reports:
+            expect_anywhere(report, terminals)
+        if all_lines:
+            for terminal in terminals.values():
+                terminal.check_all_lines(reports)
 
         for terminal in terminals.values():
             terminal.stop()
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]).read_text())
+    main(Path(sys.argv[1]).read_text(), all_lines="--all-lines" in sys.argv[2:])

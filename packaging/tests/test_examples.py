@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from processes import PROGRAM, ROOT, run, skip
-from transcripts import BLOCK, blocks, help_examples, help_text, is_same_output
+from transcripts import BLOCK, blocks, help_examples, help_text, hidden_lines, is_same_output
 
 WITH_TRANSCRIPTS = ["README", "classic", "locks", "standby", "jobs", "messages", "values"]
-GUIDES = [*WITH_TRANSCRIPTS, "install", "concepts", "python", "rust", "library", "clients"]
+GUIDES = [*WITH_TRANSCRIPTS, "kubernetes", "install", "concepts", "python", "rust", "library", "clients"]
 OPERATIONS = ["group", "monitoring", "troubleshooting", "scripts", "message-rules", "group-rules"]
 
 #: Terms of the internals, each with the pages that need it for a released interface or an exact rule.
@@ -42,7 +42,7 @@ def play(player: str, arguments: list[str], tmp_path: Path) -> None:
     if subprocess.run(["env", *ISOLATED, "true"], capture_output=True).returncode != 0:
         skip("the examples need `ip`, and namespaces from `unshare`")
 
-    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin").mkdir(exist_ok=True)
     (tmp_path / "bin/roundelay").symlink_to(PROGRAM)
     variables = [
         f"PATH={tmp_path}/bin:{Path(sys.executable).parent}:{os.defpath}",
@@ -63,7 +63,20 @@ def play(player: str, arguments: list[str], tmp_path: Path) -> None:
 def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
     for directory in ("examples", "docs/lecture"):
         shutil.copytree(ROOT / directory, tmp_path / directory)
-    play("terminals.py", [str(page(name))], tmp_path)
+
+    flags = ["--all-lines"] if name == "README" else []
+    play("terminals.py", [str(page(name)), *flags], tmp_path)
+
+
+@pytest.mark.slow
+def test_kubernetes_guide_works_with_the_manifest(tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
+    kubectl = tmp_path / "bin/kubectl"
+    kubectl.parent.mkdir()
+    kubectl.write_text(f'#!/bin/sh\nexec python3 "{Path(__file__).with_name("kubectl.py")}" "$@"\n')
+    kubectl.chmod(0o755)
+
+    play("terminals.py", [str(page("kubernetes"))], tmp_path)
 
 
 def test_examples_of_the_help_work_as_typed(tmp_path: Path) -> None:
@@ -100,8 +113,8 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
         elif block.mark == "tested by":
             assert (ROOT / block.argument).is_file()
         elif block.has_steps():
-            assert name in WITH_TRANSCRIPTS
-            assert block.mark in ("", "keeps running", "runs in", "output of", "eventually")
+            assert name in [*WITH_TRANSCRIPTS, "kubernetes"]
+            assert block.mark in ("", "keeps running", "runs in", "output of", "at any time", "eventually")
         elif block.mark != "file":
             # test_samples.py and the documentation tests cover these.
             tested = [("python", "python"), ("library", "rust"), ("rust", "rust")]
@@ -129,3 +142,16 @@ def test_guides_avoid_internal_terms(name: str) -> None:
 )
 def test_only_variable_output_may_differ(stdout: str, stderr: str, is_same: bool) -> None:
     assert is_same_output(["held by web1 for 2 s"], stdout, stderr) == is_same
+
+
+@pytest.mark.parametrize(
+    ("printed", "hidden"),
+    [
+        (["joining…", "web1 is up", "in the group"], []),
+        (["waiting for web1", "joining…", "in the group"], []),
+        (["the group went on; joining…", "in the group"], ["the group went on; joining…", "in the group"]),
+        (["joining…", "in the group", "web2 is down"], ["web2 is down"]),
+    ],
+)
+def test_readme_may_hide_no_line(printed: list[str], hidden: list[str]) -> None:
+    assert hidden_lines(["joining…", "in the group"], printed, reports=["web3 is up"]) == hidden

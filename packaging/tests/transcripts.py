@@ -9,14 +9,19 @@ A comment in the line before a block changes how it runs:
     <!-- keeps running -->    its programs run until the next `##` heading, and may print further lines
     <!-- runs in: p1 p2 -->   the same for an `sh` block without prompts: one line for each of these terminals
     <!-- output of: web1 -->  it shows later output of such a program
+    <!-- at any time -->      such programs print its lines in any order, also about other machines
     <!-- eventually -->       its commands change nothing, and are repeated until their output matches
     <!-- file: NAME -->       it is an executable file on every machine
     <!-- tested by: PATH -->  another test covers it
     <!-- not run: REASON -->
+
+The README is stricter: it shows every line of a command, on stderr too, and of each program whose output it
+shows at all. Only notes about a delay may be missing.
 """
 
 import re
 import subprocess
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 BLOCK = re.compile(r"^(?:<!-- ([a-z ]+)(?:: ([^\n]+))? -->\n)?```(\w*)[^\n]*\n(.*?)^```$", re.M | re.S)
@@ -34,6 +39,9 @@ VARIABLE = {
     r'_ms":[\d.]+': '_ms":N',
     r"\s+": " ",
 }
+
+#: The notes that only a busy machine prints.
+DELAY = re.compile(r"(still )?waiting for ")
 
 
 @dataclass
@@ -95,6 +103,24 @@ def is_same_line(shown: str, printed: str) -> bool:
 
     pattern = ".*".join(map(re.escape, shown.strip().split("…")))
     return re.fullmatch(pattern, printed.strip()) is not None
+
+
+def is_same_report(shown: str, printed: str) -> bool:
+    """Compares two lines, whichever machines they name."""
+    return is_same_line(*(re.sub(r"web\d( web\d)*", "NAMES", line) for line in (shown, printed)))
+
+
+def hidden_lines(shown: list[str], printed: list[str], reports: Sequence[str] = ()) -> list[str]:
+    """The printed lines that a page neither shows in this order, nor among its reports."""
+    expected = list(shown)
+    hidden = []
+
+    for line in printed:
+        if expected and is_same_line(expected[0], line):
+            del expected[0]
+        elif not DELAY.match(line) and not any(is_same_report(report, line) for report in reports):
+            hidden.append(line)
+    return hidden
 
 
 def is_same_output(shown: list[str], stdout: str, stderr: str) -> bool:
