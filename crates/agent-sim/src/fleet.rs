@@ -220,6 +220,15 @@ impl Fleet {
         }
     }
 
+    /// Freezes an agent for this time. Unlike a heal, its end leaves the other faults in place.
+    pub(crate) fn stall(&mut self, at: usize, time: Duration) {
+        self.freeze(at);
+        self.wait(time);
+        if let Some(agent) = self.agent(at) {
+            agent.set_frozen(false);
+        }
+    }
+
     /// Lets the agents of a machine run for only 0.2 s in every two seconds.
     pub(crate) fn starve(&mut self, at: usize) {
         self.impair(at, "starved", Impairment::Starved);

@@ -190,19 +190,15 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
 fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
     on_fleet(Setup { has_key: false, ..Setup::of(4) }, |fleet| {
         // A process that runs for most of the time can still measure its disk.
-        for round in 0..10 {
-            fleet.freeze(2);
-            fleet.wait(millis(1700));
-            fleet.heal();
-
-            if round >= 3 {
+        for round in 0..8 {
+            if round == 3 {
                 fleet.slow_down_disk(2, secs(10));
-                let _writer = fleet
-                    .spawn(0, async move { connect().await.set("motd", round.to_string()).await });
             }
+            fleet.call(0, async move |client| client.set("motd", round.to_string()).await.unwrap());
+            fleet.stall(2, millis(1700));
             fleet.wait(secs(2));
         }
-        assert!(fleet.has_printed(2, STALLS) && fleet.has_printed(0, "the disk of n2"));
+        assert!(fleet.has_printed(2, STALLS) && !fleet.has_member(2));
     });
 }
 
