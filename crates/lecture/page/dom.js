@@ -4,8 +4,8 @@
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Attributes */
 /** @typedef {Node | string | false | null | undefined} Child */
 
-/** The hues of the members. Red is reserved for harm, and gold for the token. */
-const HUES = [255, 155, 315, 205, 285, 125, 340, 230, 180];
+/** The hues of the members. Red, amber and green are reserved for states, and gold for the token. */
+const HUES = [262, 320, 215, 292, 238, 306, 226, 277, 250];
 
 /** These characters change the direction of all text after them. Right-to-left letters and marks need none of them. */
 const DIRECTION_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;

@@ -26,6 +26,12 @@ fn request_lock(group: &Group, index: usize) -> Process {
     group.spawn(index, "lock nightly -- sh -c read line")
 }
 
+/// Checks that no machine is drawn in red, amber or green.
+fn expect_neutral_machines(browser: &Browser, page: &str) {
+    let script = concat!(include_str!("dashboard/hues.js"), "return colorsOfStates()");
+    assert_eq!(browser.run(script), json!([]), "{page}");
+}
+
 #[test]
 fn probes_and_metrics_work() {
     let mut group = Group::new(2);
@@ -222,7 +228,7 @@ fn browser_shows_events() {
     browser.save_screenshot("dashboard-events");
     next.release();
     browser.wait_health("web3 is gone; 2 members are online");
-    see("overview", "not in the group");
+    see("overview", "web3\toffline\t");
     group.stop();
 }
 
@@ -283,6 +289,7 @@ fn page_keeps_drawing_for_large_groups() {
         browser.save_screenshot(&format!("crowd-{view}"));
         // The figures depend on the machine, so the test only requires that the page keeps drawing.
         browser.wait("return seen.length > 4");
+        expect_neutral_machines(&browser, view);
     }
     browser.expect_no_errors();
     group.stop();

@@ -3,10 +3,12 @@
 
 /** @import { Machine } from "./picture.d.ts" */
 
-/** The first ones differ the most. */
-const HUES = [255, 25, 150, 320, 80, 200, 285, 115, 0, 230, 175, 50];
+/** Red, amber and green mean states, so machines have the hues from cyan to purple. The first ones differ the most. */
+const HUES = [262, 320, 215, 292, 238, 306, 277, 226];
+const HUE_MIN = Math.min(...HUES);
+const HUE_COUNT = Math.max(...HUES) - HUE_MIN + 1;
 /** Each further round through the hues lies between the earlier ones. */
-const SHIFT = 13;
+const SHIFT = 7;
 
 /** @type {Map<string, string>} */
 const variables = new Map();
@@ -16,7 +18,8 @@ const variables = new Map();
  * @param {number} color
  */
 function define(variable, color) {
-  const hue = HUES[color % HUES.length] + SHIFT * Math.floor(color / HUES.length);
+  const shifted = HUES[color % HUES.length] + SHIFT * Math.floor(color / HUES.length);
+  const hue = HUE_MIN + ((shifted - HUE_MIN) % HUE_COUNT);
   document.documentElement.style.setProperty(variable, String(hue));
 }
 

@@ -101,7 +101,7 @@ export function ringPicture(group, chosen) {
     const only = holders.length === 1 ? holders[0] : null;
     setText(middle, only ? group.label(only) : holders.length ? `${holders.length} holders` : lock?.state === "wanted" ? "…" : (lock?.state ?? "—"));
     const size = middle.textContent.length > 8 ? "large long" : "large";
-    set(middle, { "--hue": only ? group.hue(only) : 0, class: only ? `${size} of` : size });
+    set(middle, { "--hue": only ? group.hue(only) : null, class: only ? `${size} of` : size });
     setText(below, lock?.mode || (only ? `fencing token ${lock.holders[0].fence}` : lock?.at ? `token at ${group.label(lock.at)}` : ""));
     set(picture, { "aria-label": describe(group, lock) });
   };

@@ -1,5 +1,6 @@
 //! Accessibility of the pages: keyboard, light and dark mode, and reduced motion.
 
+use super::expect_neutral_machines;
 use crate::{
     harness::{Dir, Group, web::Browser},
     lecture::{Reader, serve_by_program},
@@ -77,6 +78,7 @@ fn check_page(browser: &Browser, page: &str) {
     for scheme in ["light", "dark"] {
         prefer_scheme(browser, scheme);
         assert_eq!(browser.run(include_str!("contrast.js")), json!([]), "{scheme} {page}");
+        expect_neutral_machines(browser, page);
     }
 }
 
