@@ -20,17 +20,18 @@ function remedy({ subject, text }) {
  * @param {HTMLElement} list
  * @param {FindingLine[]} lines
  * @param {Finding[]} findings
+ * @param {FindingLine} [urgent] the line that appears unfolded
  */
-export function showFindings(list, lines, findings) {
+export function showFindings(list, lines, findings, urgent) {
   const first = (/** @type {FindingLine} */ line) => findings[line.findings[0]];
   const key = (/** @type {FindingLine} */ line) => {
     const { subject, level } = first(line);
-    return [subject, level, lines.filter((other) => first(other).subject === subject).indexOf(line)];
+    return [subject, level, lines.filter((other) => first(other).subject === subject).indexOf(line), line === urgent];
   };
   const item = (/** @type {FindingLine} */ line) => {
     const { level } = first(line);
     const summary = h("summary", {}, h("span", { class: `badge ${level}` }, VERDICTS[level]), h("b", {}), h("span", { class: "observation" }));
-    return h("li", { class: level }, h("details", {}, summary, h("div", { class: "remedy" })));
+    return h("li", { class: level }, h("details", { open: line === urgent ? "" : null }, summary, h("div", { class: "remedy" })));
   };
 
   show(list, lines, item, key);

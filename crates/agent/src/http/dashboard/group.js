@@ -61,6 +61,7 @@ export class Group {
 
   #state(member, state) {
     member.state = state;
+    if (member.name === this.self) this.presence.notePositions(this.self, state);
     const advance = state.view !== null && BigInt(state.view) - BigInt(this.view ?? 0);
     if (advance > 0 || (advance < 0 && member.name === this.self)) [this.view, this.ring] = [state.view, state.members];
   }

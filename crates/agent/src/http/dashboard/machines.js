@@ -9,6 +9,19 @@ import { chip, digits, h, set, setText } from "./draw.js";
 /** More rows would make the page slow. The search finds the others. */
 const ROWS_MAX = 200;
 
+/**
+ * The role of a machine, as `roundelay members` names it. A witness is in no view, but the group counts on its vote.
+ * @param {Machine} machine
+ */
+export const roleOf = ({ role, remark }) => (role === "not in the group" && remark?.endsWith("witness") ? "witness" : role);
+
+/** @param {Machine} machine */
+function roleCell(machine) {
+  const role = roleOf(machine);
+  const remark = role === "witness" ? "keeps its vote" : machine.remark;
+  return h("span", {}, role, ...(remark ? [" ", h("span", { class: "note" }, `(${remark})`)] : []));
+}
+
 /** @type {View["open"]} */
 function open(root, group, redraw) {
   const search = searchField("Search machines", redraw);
@@ -18,7 +31,7 @@ function open(root, group, redraw) {
   const rows = table(["Machine", "State", "Role", "Zone", "Address"], (/** @type {Machine} */ machine) => [
     h("span", {}, chip(group, machine.name), " ", h("span", { class: "note text" }, machine.label === machine.name ? "" : machine.name)),
     badge(machine.level, machine.state),
-    h("span", {}, machine.role, ...(machine.remark ? [" ", h("span", { class: "note" }, `(${machine.remark})`)] : [])),
+    roleCell(machine),
     machine.zone ?? "",
     h("span", { class: "number" }, machine.address),
   ]);
@@ -26,7 +39,7 @@ function open(root, group, redraw) {
   root.append(frame);
 
   const isWanted = (/** @type {Machine} */ machine) =>
-    (!zone.value || machine.zone === zone.value) && search.accepts(machine.name, machine.address, machine.role, machine.state);
+    (!zone.value || machine.zone === zone.value) && search.accepts(machine.name, machine.address, roleOf(machine), machine.state);
 
   return () => {
     const machines = group.facts.parts.machines;

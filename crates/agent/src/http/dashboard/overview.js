@@ -1,12 +1,13 @@
 // @ts-check
-// Says whether anything is wrong and what to do, and then summarizes the other pages.
+// Says which machine is in trouble and which further failures the group survives, and then summarizes the other pages.
 
-import { badge, card, chips, lasting, moment, show, table } from "./cards.js";
+import { badge, card, chips, lasting, moment, table } from "./cards.js";
 import { chip, digits, h, set, setText } from "./draw.js";
 import { eventList } from "./events.js";
 import { showFindings } from "./findings.js";
 import { noJobs } from "./jobs.js";
 import { noLocks, withoutHistory } from "./locks.js";
+import { roleOf } from "./machines.js";
 import { describe, ringPicture } from "./ring.js";
 
 /** @import { Group } from "./group.js" */
@@ -16,6 +17,15 @@ import { describe, ringPicture } from "./ring.js";
 /** The most lines of a summary, and the most machines in one line. */
 const LINES_MAX = 7;
 const NAMES_MAX = 3;
+
+/** The parts of findings that the overview shows unfolded. `crates/agent/src/health` words them. */
+const TOLERANCE = /with a majority; (.+)/;
+const HAS_SPARE = /may still fail/;
+const NO_MAJORITY = /cannot reach a majority/;
+/** An agent that may itself be cut off begins with other words, because starting a machine might not help. */
+const TO_START = /^cannot reach a majority.*?\. Start (.+?)(?:\. |$)/;
+const VERSION = /^all members that answer run (\S+)/;
+const RESPONSE_TIME = /^reachable at \S+ in ([\d.]+ ms)/;
 
 /**
  * The title of a summary, and the link to its page.
@@ -28,28 +38,57 @@ const heading = (title, view) => [h("h2", {}, title), h("a", { href: `#${view}`,
 const further = (total) => (total > LINES_MAX ? `and ${digits(total - LINES_MAX)} more` : "");
 
 /**
+ * Returns the part that a pattern captures in the first finding that it matches.
+ * @param {Finding[]} findings
+ * @param {RegExp} pattern
+ */
+const quote = (findings, pattern) => findings.map(({ text }) => pattern.exec(text)?.[1]).find(Boolean) ?? "";
+
+/**
+ * The findings, unless the group may have changed since the checks.
+ * @param {Group} group
+ */
+function currentFindings({ facts }) {
+  const health = facts.parts.health;
+  return !health || health.outdated || facts.isInDoubt("health") ? [] : health.findings;
+}
+
+/**
+ * Replaces the names in a sentence by the labels of the machines.
+ * @param {Group} group
+ * @param {string} text
+ */
+const withLabels = (group, text) => text.replace(/[^ ,]+/g, (word) => group.label(word));
+
+/**
  * @param {Group} group
  * @returns {Summary}
  */
 function health(group) {
   const title = h("h1", {});
+  const tolerance = h("p", {});
   const age = h("span", { class: "note" });
   const problems = h("ul", { class: "findings" });
   const passed = h("ul", { class: "findings" });
   const count = h("summary", {});
   const details = h("details", {}, count, passed);
   const remedy = h("p", { class: "lead" }, "Check that the agent runs, and any tunnel to it. Every other agent of the group serves this page, too.");
-  const frame = card(group, { part: "health", kind: "diagnosis", head: [title, age] }, problems, details);
+  const frame = card(group, { part: "health", kind: "diagnosis", head: [title, age] }, tolerance, problems, details);
   frame.append(remedy);
   const isGood = (/** @type {Finding} */ finding) => finding.level === "good";
 
   function fill() {
     const { level, text } = group.facts.summary();
-    setText(title, text);
+    const toStart = quote(currentFindings(group), TO_START);
+    setText(title, toStart ? `No majority: start ${withLabels(group, toStart)}` : text);
     // The header leaves a problem to this title.
     set(title, { "aria-live": level === "bad" ? "polite" : null });
     set(frame, { "data-level": level });
     set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
+
+    const survived = quote(currentFindings(group), TOLERANCE);
+    setText(tolerance, survived && `The group has a majority; ${withLabels(group, survived)}.`);
+    set(tolerance, { class: HAS_SPARE.test(survived) ? "tolerance" : "tolerance wait", hidden: survived ? null : "" });
 
     const { findings = [], lines = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
     const checked = findings.length && !group.facts.isSilent ? [`checked ${lasting(ageMs)} ago`] : [];
@@ -57,7 +96,8 @@ function health(group) {
     problems.classList.toggle("outdated", outdated);
 
     const good = findings.filter(isGood);
-    showFindings(problems, lines.filter((line) => !isGood(findings[line.findings[0]])), findings);
+    const outage = lines.find(({ observation }) => NO_MAJORITY.test(observation));
+    showFindings(problems, lines.filter((line) => !isGood(findings[line.findings[0]])), findings, outage);
     showFindings(passed, lines.filter((line) => isGood(findings[line.findings[0]])), findings);
     setText(count, `${good.length} ${good.length === 1 ? "check has" : "checks have"} passed`);
     set(details, { hidden: good.length ? null : "" });
@@ -73,7 +113,7 @@ function ring(group) {
   const picture = ringPicture(group, () => null);
   const view = h("span", { class: "note" });
   const sentence = h("p", { class: "lead" });
-  const frame = card(group, { part: "locks", kind: "picture", head: [h("h2", {}, "Group"), view] }, picture, sentence);
+  const frame = card(group, { part: "locks", kind: "narrow", head: [h("h2", {}, "Ring"), view] }, picture, sentence);
 
   function fill() {
     const number = group.facts.parts.machines?.view;
@@ -89,16 +129,28 @@ function ring(group) {
  * @returns {Summary}
  */
 function machines(group) {
-  const items = h("ul", { class: "members" });
   const summary = h("p", { class: "note lead" });
-  const frame = card(group, { part: "machines", kind: "narrow", head: heading("Machines", "machines") }, items, summary);
-  const item = (/** @type {Machine} */ { name, level, state, role }) =>
-    h("li", {}, chip(group, name), badge(level, state), h("span", { class: "note" }, role));
+  const rows = table(["Machine", "State", "Role", "Version", "Responds in"], (/** @type {Machine & { version: string, time: string }} */ machine) =>
+    [chip(group, machine.name), badge(machine.level, machine.state), roleOf(machine), machine.version, machine.time]);
+  const frame = card(group, { part: "machines", kind: "half", head: heading("Machines", "machines") }, rows, summary);
+  const isInTrouble = (/** @type {Machine} */ { level }) => level === "bad" || level === "wait";
+
+  /**
+   * Adds the results of the checks, which ask only members. Different versions are a finding of their own.
+   * @param {Machine} machine
+   */
+  function withChecks(machine) {
+    const findings = currentFindings(group);
+    const passed = findings.filter(({ subject, level }) => subject === machine.name && level === "good");
+    const hasResponded = machine.role === "member" && machine.level === "good" && (passed.length > 0 || machine.name === group.self);
+    return { ...machine, version: hasResponded ? quote(findings, VERSION) : "", time: hasResponded ? quote(passed, RESPONSE_TIME) : "" };
+  }
 
   function fill() {
     const { list = [], summary: text = "" } = group.facts.parts.machines ?? {};
-    show(items, list.slice(0, LINES_MAX), item);
-    setText(summary, list.length > LINES_MAX ? `In all: ${text}` : "");
+    const listed = [list.filter(isInTrouble), list.filter((machine) => !isInTrouble(machine))].flatMap((part) => part.slice(0, LINES_MAX));
+    rows.update(listed.map(withChecks), "");
+    setText(summary, list.length > listed.length ? `In all: ${text}` : "");
   }
   return { frame, fill };
 }
@@ -154,9 +206,9 @@ function events(group) {
 
 /** @type {View["open"]} */
 function open(root, group) {
-  const first = [health(group), ring(group)];
+  const first = [health(group), machines(group)];
   const side = [locks(group), jobs(group)];
-  const last = [events(group), machines(group)];
+  const last = [events(group), ring(group)];
   const frames = (/** @type {Summary[]} */ summaries) => summaries.map(({ frame }) => frame);
   root.append(...frames(first), h("div", { class: "side" }, ...frames(side)), ...frames(last));
 

@@ -121,10 +121,11 @@ export interface Message extends Waiting {
 
 export interface MemberState {
   view: string | null;
+  members: string[];
   quorum: boolean;
   waiting_for: string[];
   missing: string[];
-  order: { stable: string; clocks: [string, string][]; queue: Waiting[]; waits_for: string[] } | null;
+  order: { position: string; stable: string; clocks: [string, string][]; queue: Waiting[]; waits_for: string[] } | null;
   story?: Story;
 }
 

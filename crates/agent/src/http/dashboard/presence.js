@@ -3,9 +3,10 @@
 
 import { show } from "./cards.js";
 import { chip, digits, h, setText } from "./draw.js";
+import { roleOf } from "./machines.js";
 
 /** @import { Group } from "./group.js" */
-/** @import { Machine, Message, Notice } from "./picture.d.ts" */
+/** @import { Machine, MemberState, Message, Notice } from "./picture.d.ts" */
 
 const NOTICES_MAX = 100;
 const LISTED_MAX = 50;
@@ -36,7 +37,26 @@ export class Presence {
   #reported = null;
   /** @type {Set<string>} The machines that were reported as offline or removed, and have not come back. */
   #missed = new Set();
+  /** @type {Map<string, bigint>} The last position that was delivered while each member still took part. */
+  #reached = new Map();
   #count = 0;
+
+  /**
+   * Follows the state of the agent. A removal releases the waiting messages before the list of machines reports it.
+   * @param {string} self
+   * @param {MemberState} state
+   */
+  notePositions(self, { members, missing = [], order }) {
+    // The order of an observer stands still.
+    if (!order || !members.includes(self)) {
+      this.#reached.clear();
+      return;
+    }
+
+    for (const name of members) {
+      if (!missing.includes(name) || order.waits_for.includes(name)) this.#reached.set(name, BigInt(order.position));
+    }
+  }
 
   /**
    * Compares a new list of machines with the previous one, by the rules of `roundelay chat`.
@@ -62,12 +82,15 @@ export class Presence {
     const isRecent = (/** @type {number | null} */ seen) => seen !== null && seen > performance.now() - LIST_DELAY_MS;
     const greeting = messages.find(({ sender, held }) => came.includes(sender) && [...held.values()].every(isRecent));
     const arrival = greeting ? greeting.place - 1n : last;
+    const departure = (/** @type {string[]} */ names) => names
+      .map((name) => (before.get(name)?.role === "member" ? this.#reached.get(name) : null) ?? last)
+      .reduce((earliest, place) => (place < earliest ? place : earliest), last);
     const changes = [
       { names: came.filter((name) => !back.includes(name)), verb: "joined", after: arrival },
       { names: back, verb: `${back.length > 1 ? "are" : "is"} back`, after: arrival },
       { names: left, verb: "left", after: last },
-      { names: offline, verb: "went offline", after: last },
-      { names: removed, verb: `${removed.length > 1 ? "were" : "was"} removed from the group`, after: last },
+      { names: offline, verb: "went offline", after: departure(offline) },
+      { names: removed, verb: `${removed.length > 1 ? "were" : "was"} removed from the group`, after: departure(removed) },
     ];
 
     const notices = changes.filter(({ names }) => names.length).map((change) => ({ ...change, time, number: this.#count++ }));
@@ -100,7 +123,7 @@ export function peopleList(group) {
     for (const [at, { name, state, role }] of listed.entries()) {
       const activity = clocks.has(name) ? `clock ${digits(clocks.get(name))}` : ROLES[role];
       const note = items.children[at].lastChild;
-      const absence = state === "not responding" && role === "not in the group" ? role : state;
+      const absence = state === "not responding" && role === "not in the group" ? roleOf(listed[at]) : state;
       setText(note, state === "online" ? activity : absence);
       note.classList.toggle("awaited", Boolean(order?.waits_for.includes(name)));
     }

@@ -50,8 +50,10 @@ fn browser_terminal_and_peer_chat() {
     );
 
     peers[2].signal("STOP");
+    peers[0].say("released");
     terminal.wait_text("← │ p3 was removed from the group");
     browser.wait_text(".talk", "p3 was removed from the group");
+    browser.wait_text(".talk > .said:last-child:not(.pending)", "released");
     peers[2].signal("CONT");
     terminal.wait_text("→ │ p3 is back");
     browser.wait_text(".talk", "p3 is back");

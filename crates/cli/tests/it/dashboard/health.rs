@@ -8,12 +8,18 @@ use crate::harness::{
 };
 use serde_json::{Value, json};
 
+/// The overview quotes parts of the findings, so this test notices if their words change.
 #[test]
-fn dead_member_is_shown() {
+fn dead_members_are_shown() {
+    const MACHINES: &str = "[data-part=machines] tbody";
+
     let browser = Browser::start();
-    let mut group = Group::listed(3, "--data-dir $NAME");
+    let mut group = Group::joined(3, "");
     if let Some(browser) = &browser {
         browser.open(&format!("http://{}/", group.address(0)));
+        browser.wait_text(".tolerance:not(.wait)", "1 of its 3 members may still fail");
+        browser.wait_text(MACHINES, concat!("web2\tonline\tmember\t", env!("CARGO_PKG_VERSION")));
+        browser.wait_text(MACHINES, " ms");
     }
     // Only an ordinary lock waits for a lease.
     group.ok(0, "holds off");
@@ -25,8 +31,14 @@ fn dead_member_is_shown() {
     assert_contains(&group.run(0, "doctor").stdout, "web3: gone");
     if let Some(browser) = &browser {
         browser.wait_health("web3 is gone; 2 members are online");
+        browser.wait_text(".tolerance.wait", "stops it while its witness web3 is away");
+        browser.wait_text(&format!("{MACHINES} tr:first-child"), "web3\toffline\twitness");
+
+        group.kill(&[1]);
+        browser.wait_text("h1", "No majority: start web2 or web3");
+        browser.wait_text(".diagnosis", "Only if");
+        browser.wait_count(".tolerance[hidden]", 1);
     }
-    group.stop();
 }
 
 #[test]
@@ -77,7 +89,7 @@ fn hold_of_an_observer_is_shown_once() {
     group.observe(2);
     browser.open(&format!("http://{}/", group.address(2)));
     browser.wait_health("All 2 members are online");
-    browser.wait_text("ul.members", "observer");
+    browser.wait_text("[data-part=machines]", "observer");
     browser.show("ring");
 
     let mut holder = group.hold(2, "nightly");
