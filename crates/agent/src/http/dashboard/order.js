@@ -23,23 +23,33 @@ const ROWS = 10;
 function column(group, message) {
   return h("div", { class: "message", "--hue": group.hue(message.sender) },
     s("svg", { class: "arrows" }, s("path", {}), s("path", { class: "heads" })),
-    s("svg", {}, s("circle", { cx: SENT }), s("text", { class: "time", x: SENT - 10 }, message.time), s("text", { class: "position", x: DELIVERED + 6 }, digits(message.position))));
+    s("svg", {}, s("circle", {}), s("text", { class: "time" }, message.time), s("text", { class: "position", x: DELIVERED + 6 }, digits(message.position))));
+}
+
+/** Counts the messages directly before this one that have its Lamport time. None of their senders knew of the others. */
+function concurrentBefore(messages, at) {
+  const { time, place } = messages[at];
+  let count = 0;
+  while (messages[at - count - 1]?.time === time && messages[at - count - 1].place === place - BigInt(count + 1)) count += 1;
+  return count;
 }
 
 /** All arrows form one path and all heads another, which is fast for many members. */
-function drawColumn(node, message, { index, lane, height }) {
+function drawColumn(node, message, { index, lane, height }, concurrent) {
   const y = (name) => Math.round(TOP + index.get(name) * lane);
   const [arrows, marks] = node.children;
   const [sent, time, position] = marks.children;
   // An unknown sender is drawn outside.
   const from = index.has(message.sender) ? y(message.sender) : 0;
-  arrows.style.transformOrigin = `${SENT}px ${from}px`;
-  set(sent, { cy: from, r: Math.min(7, lane / 2.5) });
-  set(time, { y: from - 5 });
+  // Concurrent messages start in the column of the first one, and only their deliveries form a sequence.
+  const start = SENT - concurrent * COLUMN;
+  arrows.style.transformOrigin = `${start}px ${from}px`;
+  set(sent, { cx: start, cy: from, r: Math.min(7, lane / 2.5) });
+  set(time, { x: start - 10, y: from - 5 });
   set(position, { y: height - 14 });
   // The first delivery has the steepest arrow.
   const ends = [...message.held.keys()].filter((name) => index.has(name)).map((name, at) => [DELIVERED + Math.min(at, 6) * 3, y(name)]);
-  set(arrows.firstChild, { d: ends.map(([x, to]) => `M${SENT} ${from}L${x} ${to}`).join("") });
+  set(arrows.firstChild, { d: ends.map(([x, to]) => `M${start} ${from}L${x} ${to}`).join("") });
   set(arrows.lastChild, { d: ends.map(([x, to]) => `M${x} ${to}h0`).join("") });
   arrows.lastChild.style.strokeWidth = Math.min(8, lane / 2);
 }
@@ -156,16 +166,17 @@ function diagram(group, redraw) {
     }, (node, message) => {
       node.style.transform = `translateX(${place(at)}px)`;
       const role = selected < 0 ? "" : first + at === selected ? "this" : relation(messages, selected, first + at);
+      const concurrent = concurrentBefore(messages, first + at);
       at += 1;
       set(node, { class: `message ${role}` });
       const held = message.held.size;
-      if (node.held === held && node.rows === rows) return;
+      if (node.held === held && node.rows === rows && node.concurrent === concurrent) return;
       // Each change redraws the whole column, so large groups batch their changes.
       const now = performance.now();
       const waits = lane < 30 && held < names.length && node.rows === rows && now - node.since < BATCH_MS;
       if (waits) return redraw();
-      drawColumn(node, message, layout);
-      Object.assign(node, { held, rows, since: now });
+      drawColumn(node, message, layout, concurrent);
+      Object.assign(node, { held, rows, concurrent, since: now });
     });
     return shown;
   };
@@ -200,6 +211,7 @@ function open(root, group, redraw) {
     const shown = frame.update();
     const chosen = shown.find((message) => message.position === frame.chosen);
     setText(detail, chosen ? describe(group, chosen)
+      : shown.some((_, at) => concurrentBefore(shown, at)) ? "Messages that start one above the other are concurrent. Point at a message for details."
       : shown.length ? "Point at a message for details, or scroll back to earlier ones."
         : "No messages yet. Send one in the chat.");
     keyed(rows, shown.slice(-ROWS).reverse(), (one) => one.position, (one) =>

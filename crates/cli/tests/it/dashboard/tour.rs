@@ -189,6 +189,13 @@ impl Tour {
             self.shows("tbody tr:nth-child(-n + 4) td:not(:nth-child(2))", &cells.collect());
         }
 
+        // Exactly the messages with the same Lamport time start one above the other.
+        self.browser.wait(
+            "const starts = [...document.querySelectorAll('.message')].map((it) =>
+               [it.querySelector('.time').textContent, Math.round(it.querySelector('circle').getBoundingClientRect().x)]);
+             return starts.every(([time, x]) => starts.every((other) => (other[0] === time) === (other[1] === x)))",
+        );
+
         // The last message has an arrow to each of them.
         let arrows =
             "document.querySelector('.message:last-child .heads').getAttribute('d').match(/M/g)";
