@@ -2,9 +2,20 @@
 // The places of the members, and the paths between them. Members stand on a circle, clockwise from the top.
 
 /** @typedef {{ x: number, y: number }} Point */
+/** @typedef {Point & { width: number, height: number, margin: number }} Box A rectangle around a point, with a rounded margin. */
 
 /** The room for the labels around the circle. */
 const MARGIN = { x: 175, y: 64 };
+
+/**
+ * @param {Box} a
+ * @param {Box} b
+ */
+export function overlaps(a, b) {
+  const x = Math.max(Math.abs(a.x - b.x) - (a.width + b.width) / 2, 0);
+  const y = Math.max(Math.abs(a.y - b.y) - (a.height + b.height) / 2, 0);
+  return x * x + y * y < (a.margin + b.margin) ** 2;
+}
 
 export class Circle {
   /**

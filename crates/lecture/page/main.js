@@ -90,6 +90,8 @@ function draw() {
   replace(part("panel"), ...panel(scene));
   document.body.classList.toggle("harm", scene.harm !== null);
   drawRule(show, step.film.without);
+  // No lesson depends on the tie rule, and gossip needs no majority.
+  part("tie").hidden = !show.isFree || scene.topic === "gossip";
 
   setText(part("caption"), step.text);
   setText(part("place"), show.isFree ? `${(time / 1000).toFixed(2)} s` : `${player.index + 1} of ${show.steps.length}`);

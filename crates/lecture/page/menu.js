@@ -11,6 +11,30 @@ import { address } from "./link.js";
 export const TITLES = { lock: "Token ring", gossip: "Gossip", order: "Total order", group: "Group" };
 const CHAPTERS = /** @type {const} */ (["lock", "gossip", "order"]);
 
+/** @type {Record<string, string>} */
+const STORY_TITLES = {
+  "circulating-token": "The token goes around",
+  "lock-contention": "Three members take turns",
+  "duplicate-pass": "A pass arrives twice",
+  "lost-holder": "The holder is cut off",
+  "stopped-holder": "The holder freezes",
+  "token-cut-off": "An unused token is cut off",
+  "concurrent-multicasts": "Two members send at once",
+  "overtaken": "A slow link reorders messages",
+  "known-to-one": "Only the sender has a message",
+  "lost-multicast": "A message is lost",
+  "slowest-member": "All wait for the slowest member",
+  "rumor-mongering": "A rumor spreads at random",
+  "rumor-tree": "A rumor finds a tree",
+  "rumor-through-a-cut": "A rumor waits for a cut to heal",
+  "founding": "A member starts the group",
+  "two-starters": "Two members start the group",
+  "killed-member": "A member is killed",
+  "minority-stops": "The minority stops",
+  "member-comes-back": "A killed member comes back",
+  "joining": "A new member joins",
+};
+
 /**
  * @param {Catalog} catalog
  * @param {Show | null} show Null if the link leads nowhere.
@@ -80,7 +104,7 @@ function stories(catalog, show, open) {
   const { link, topic, steps: [{ film }] } = show;
 
   const groups = [...new Set(catalog.stories.map(({ subject }) => subject))].map((subject) => {
-    const names = catalog.stories.filter((story) => story.subject === subject).map(({ name }) => option(name, name));
+    const names = catalog.stories.filter((story) => story.subject === subject).map(({ name }) => option(name, STORY_TITLES[name] ?? name));
     return html("optgroup", { label: subject }, ...names);
   });
   const options = [option("", "A random story"), link.script !== undefined && option("script", "Your script"), ...groups];

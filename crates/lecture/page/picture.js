@@ -3,15 +3,19 @@
 
 import { dropLine } from "./actions.js";
 import { classes, seconds, svg } from "./dom.js";
-import { Circle } from "./geometry.js";
+import { Circle, overlaps } from "./geometry.js";
 
 /** @import { Flight, Obstacle, Scene } from "./types.d.ts" */
-/** @import { Point } from "./geometry.js" */
+/** @import { Box, Point } from "./geometry.js" */
 
 const LINE_HEIGHT = 24;
 /** The average width of a letter on a message. */
 const LETTER = 10.5;
+/** The same for the label of an obstacle, in the larger font of a phone. */
+const OBSTACLE_LETTER = 15;
 const LABEL_MAX = 14;
+/** The distances from its path that a message tries, until it covers nothing. */
+const LANES = Array.from({ length: 30 }, (_, lane) => 19 + 5 * lane);
 
 /**
  * @param {Scene} scene
@@ -87,10 +91,22 @@ function obstacles(scene, circle) {
     if (walls.length > 0) return wall(circle, walls);
     if (found.length === 0) return null;
 
-    const { x, y } = circle.along(found[0].from, found[0].to, 0.5, -34);
+    const { x, y } = obstacleBox(circle, found[0]);
     return svg("text", { class: "obstacle", x, y }, found[0].label);
   });
   return [...isolated.map((member) => enclosure(circle, member)), ...others];
+}
+
+/**
+ * The label of an obstacle stands to the left of its link, because the messages that it affects keep to the right.
+ * @param {Circle} circle
+ * @param {Obstacle} obstacle
+ * @returns {Box}
+ */
+function obstacleBox(circle, { from, to, label }) {
+  const width = (label ?? "").length * OBSTACLE_LETTER;
+  const steepness = Math.abs(Math.sin((circle.along(from, to, 0.5).degrees * Math.PI) / 180));
+  return { ...circle.along(from, to, 0.5, -42 - (steepness * width) / 2), width, height: LINE_HEIGHT, margin: 5 };
 }
 
 /**
@@ -216,7 +232,7 @@ function lockNotes(scene, member) {
   return [
     holding ? holding : state.waits && "wants the lock",
     embargo > 0 ? `usable in ${seconds(embargo)}` : left !== null && (left > 0 ? `lease ${seconds(left)}` : "no lease"),
-    isOwnMajority && state.process === "running" && "needs no lease",
+    isOwnMajority && state.process === "running" && embargo <= 0 && "needs no lease",
   ];
 }
 
@@ -255,24 +271,60 @@ function labels(circle, member, lines) {
  * @param {Circle} circle
  */
 function flights(scene, circle) {
-  /** @type {{ flight: Flight, progress: number }[]} */
-  const drawn = [];
   const hasCopies = scene.film.obstacles.some(({ label }) => label === "makes copies") && scene.film.without?.name !== "number-passes";
+
+  const members = scene.states.map((_, member) => ({ ...circle.place(member), width: 0, height: 0, margin: circle.size + 2 }));
+  const taken = scene.obstacles.filter(({ label }) => label !== null).map((obstacle) => obstacleBox(circle, obstacle));
 
   return scene.flights.map((flight) => {
     const progress = progressOf(scene, circle, flight);
+    const { width } = envelopeOf(flight);
+    const places = (flight.kind === "token" ? [0, 36, 72, 108] : LANES).map((aside) => circle.along(flight.from, flight.to, progress, aside));
 
-    // Messages that would cover each other use further lanes.
-    const isNear = (/** @type {typeof drawn[0]} */ other) =>
-      other.flight.from === flight.from && other.flight.to === flight.to && Math.abs(other.progress - progress) < 0.2;
-    const lane = drawn.filter(isNear).length;
-    drawn.push({ flight, progress });
-
-    // A message is wider than it is high, so the lanes of a steep link are further apart.
-    const flatness = Math.abs(Math.cos((circle.along(flight.from, flight.to, progress).degrees * Math.PI) / 180));
-    const aside = flight.kind === "token" ? 36 * Math.min(lane, 3) : 19 + 36 * Math.min(lane / Math.max(flatness, 0.5), 4);
-    return drawFlight(scene, flight, circle.along(flight.from, flight.to, progress, aside), hasCopies);
+    // A tip may touch the member that it points to, and a token stays on the ring.
+    const isFree = (/** @type {typeof places[0]} */ place) => {
+      const [body, tip] = boxesOf(place, width);
+      if (flight.kind === "token") return !taken.some((box) => overlaps(box, body));
+      return !members.some((box) => overlaps(box, body)) && !taken.some((box) => overlaps(box, body) || overlaps(box, tip));
+    };
+    const place = places.find(isFree) ?? places[0];
+    taken.push(...boxesOf(place, width));
+    return drawFlight(scene, flight, place, hasCopies);
   });
+}
+
+/**
+ * The texts on a message, and its width.
+ * @param {Flight} flight
+ */
+function envelopeOf({ kind, label, time }) {
+  const text = label.length > LABEL_MAX ? `${label.slice(0, LABEL_MAX - 1)}…` : label;
+  const stamp = time === null ? "" : String(time);
+  const stampWidth = stamp ? stamp.length * LETTER + 16 : 0;
+  return { text, stamp, stampWidth, width: kind === "token" ? 32 : text.length * LETTER + 18 + stampWidth };
+}
+
+/**
+ * The distance from the middle of a message to its tip, which stands where the direction leaves the outline.
+ * @param {number} width
+ * @param {number} degrees
+ */
+function tipDistance(width, degrees) {
+  const angle = (degrees * Math.PI) / 180;
+  return Math.min(width / 2 / Math.abs(Math.cos(angle)), 17 / Math.abs(Math.sin(angle))) + 5;
+}
+
+/**
+ * The room that a message and its tip take.
+ * @param {Point & { degrees: number }} place
+ * @param {number} width
+ * @returns {[Box, Box]}
+ */
+function boxesOf({ x, y, degrees }, width) {
+  const angle = (degrees * Math.PI) / 180;
+  const distance = tipDistance(width, degrees) + 7;
+  const tip = { x: x + distance * Math.cos(angle), y: y + distance * Math.sin(angle), width: 0, height: 0, margin: 12 };
+  return [{ x, y, width, height: 30, margin: 2 }, tip];
 }
 
 /**
@@ -320,10 +372,7 @@ function dropButton(scene, flight) {
  */
 function drawFlight(scene, flight, { x, y, degrees }, hasCopies) {
   const isLost = flight.loss !== null && scene.time >= flight.loss.at;
-  const text = flight.label.length > LABEL_MAX ? `${flight.label.slice(0, LABEL_MAX - 1)}…` : flight.label;
-  const stamp = flight.time === null ? "" : String(flight.time);
-  const stampWidth = stamp && stamp.length * LETTER + 16;
-  const width = flight.kind === "token" ? 32 : text.length * LETTER + 18 + Number(stampWidth);
+  const { text, stamp, stampWidth, width } = envelopeOf(flight);
 
   const inward = -50 / (Math.hypot(x, y) || 1);
   const number = hasCopies && svg("text", { class: "number", x: x * inward, y: y * inward * 0.7 }, text);
@@ -335,9 +384,7 @@ function drawFlight(scene, flight, { x, y, degrees }, hasCopies) {
     stampWidth && svg("text", { class: "time", x: (width - stampWidth) / 2 }, stamp),
   ];
 
-  // The tip stands where the direction leaves the outline.
-  const angle = (degrees * Math.PI) / 180;
-  const reach = Math.min(width / 2 / Math.abs(Math.cos(angle)), 17 / Math.abs(Math.sin(angle))) + 5;
+  const reach = tipDistance(width, degrees);
   const tip = svg("path", { class: "tip", d: `M${reach - 3} 0 h20 m-8 -7 l8 7 l-8 7`, transform: `rotate(${degrees})` });
   const cross = svg("path", { class: "cross", d: `M${reach - 4} -9 l18 18 m0 -18 l-18 18`, transform: `rotate(${degrees})` });
 

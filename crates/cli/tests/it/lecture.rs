@@ -184,6 +184,19 @@ impl Reader {
         assert_eq!(outside, json!([]), "{}", self.text("#caption"));
     }
 
+    /// Checks that no message covers another one, a member, or the label of a link.
+    fn expect_no_overlap(&self) {
+        let covering = self.browser.run(
+            "const boxes = (selector) => [...document.querySelectorAll(selector)].map((it) => [it, it.getBoundingClientRect()]);
+             const others = boxes('#picture :is(.envelope, .name, .obstacle)');
+             const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+             return boxes('#picture .envelope')
+               .filter(([one, a]) => others.some(([other, b]) => one !== other && overlap(a, b)))
+               .map(([one]) => one.parentNode.textContent)",
+        );
+        assert_eq!(covering, json!([]), "{}", self.text("#caption"));
+    }
+
     /// Presses a key for each step of the current lesson. Returns the sentence at which something has gone wrong.
     fn read_lesson(&self, name: &str) -> Option<String> {
         let steps: usize = self.text("#place").strip_prefix("1 of ").unwrap().parse().unwrap();
@@ -192,6 +205,7 @@ impl Reader {
         for step in 1..=steps {
             assert_eq!(self.text("#place"), format!("{step} of {steps}"));
             self.expect_one_screen();
+            self.expect_no_overlap();
 
             if self.count("body.harm") > 0 {
                 assert_eq!(self.count("#rule.missing"), 1, "{name} fails although it has its rule");
@@ -359,6 +373,11 @@ fn links_name_stories_and_explain_mistakes() {
     assert_eq!((reader.count(".member.filled"), reader.count(".member.stopped")), (4, 0));
     reader.open("#story=overtaken&without=NoClocks&at=9999");
     assert_eq!(reader.text("#caption"), "In position 1, p3 has “from p1”, but p2 has “from p3”.");
+
+    let untitled = "return [...document.querySelectorAll('#story option')]
+        .filter((it) => it.text === it.value).map((it) => it.value)";
+    assert_eq!(reader.browser.run(untitled), json!([]));
+    reader.browser.wait_text("aside", "The lecture uses the tie rule");
 
     let earlier = "?script=%23+Hi%0Anodes+a+b%0Aparts+lock+order%0Afounded+by+a%0Aat+1s+a:+send+<b>%0Auntil+2s&at=1500#order";
     reader.open(earlier);
