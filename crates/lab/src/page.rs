@@ -6,9 +6,10 @@
 use roundelay_program::{Usage, output};
 use std::{fmt::Write as _, fs, path::Path};
 
-/// Colors that are easy to tell apart in light and dark mode.
+/// Colors that are easy to tell apart in light and dark mode. Red, amber and green are missing,
+/// because they mean states.
 const COLORS: [&str; 7] =
-    ["#0a7d5a", "#c2571a", "#3564b8", "#a23b8f", "#8a7a12", "#5b5b5b", "#c0392b"];
+    ["#3564b8", "#a23b8f", "#0b8a9e", "#767676", "#7a52cc", "#5aa0e0", "#d07fc4"];
 /// The inner size of a chart.
 const WIDTH: f64 = 450.0;
 const HEIGHT: f64 = 220.0;
