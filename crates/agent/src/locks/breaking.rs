@@ -61,7 +61,7 @@ pub(crate) async fn break_lock(
     check_in_use(&holds.status().await)?;
 
     // Without any holder, the exchange proves that this member is up to date.
-    let mut before = current_holders(&table.node, &lock).await?;
+    let mut before = current_holders(&table.node, &lock).await.map_err(unavailable)?;
     if let Some(fence) = request.holder {
         keep_only(fence, &mut before, &lock, table).await?;
     }
@@ -81,7 +81,7 @@ pub(crate) async fn break_lock(
 
     // An ordinary lock may have become a hold meanwhile.
     let fences: BTreeSet<u64> = ordinary.iter().map(|holder| holder.fence).collect();
-    let mut left = current_holders(&table.node, &lock).await?;
+    let mut left = current_holders(&table.node, &lock).await.map_err(unknown)?;
     left.retain(|holder| fences.contains(&holder.fence));
     if left.iter().any(|holder| holder.hold.is_some()) {
         broken.extend(break_holds(&lock, &by, &left, table, holds).await?);
@@ -118,22 +118,18 @@ async fn keep_only(
 }
 
 /// Returns all holders of a lock. A silent member may have one, so this waits until it answers or is removed.
-async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, Status> {
+async fn current_holders(node: &Node, lock: &LockName) -> anyhow::Result<Vec<Holder>> {
     let started = Instant::now();
 
     loop {
-        let Holders { holders, silent, .. } =
-            node.holders(lock.clone()).await.map_err(unavailable)?;
+        let Holders { holders, silent, .. } = node.holders(lock.clone()).await?;
         if silent.is_empty() {
             return Ok(holders);
         }
 
         if started.elapsed() >= SILENCE_MAX {
             let names: Vec<&str> = silent.iter().map(Name::as_str).collect();
-            return Err(unknown(format!(
-                "these members do not say who holds the lock: {}",
-                names.join(", ")
-            )));
+            anyhow::bail!("these members do not say who holds the lock: {}", names.join(", "));
         }
         sleep(RETRY_DELAY).await;
     }
