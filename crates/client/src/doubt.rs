@@ -54,11 +54,30 @@ impl Warning {
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
 pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::StatusResponse> {
-    let now = Instant::now();
     // The work needs a part of the time limit, especially with the old state of an agent without a majority.
-    let (group_by, majority_by) = match patience.deadline() {
-        Some(limit) => (limit.checked_sub(ANSWER_TIME).unwrap_or(limit), now + (limit - now) / 2),
-        None => (now + SETTLE_TIMEOUT, now),
+    let now = Instant::now();
+    let majority_by = patience.deadline().map_or(now, |limit| now + (limit - now) / 2);
+    wait_out(link, Subject::Group, patience, majority_by).await
+}
+
+/// Waits like [`settle`] until the agent has the published messages of its group. That needs no majority.
+pub(crate) async fn catch_up(
+    link: &mut Link,
+    patience: Patience,
+) -> anyhow::Result<Option<Reason>> {
+    let status = wait_out(link, Subject::Values, patience, Instant::now()).await?;
+    Ok(doubt_of(&status, Subject::Values))
+}
+
+async fn wait_out(
+    link: &mut Link,
+    subject: Subject,
+    patience: Patience,
+    majority_by: Instant,
+) -> anyhow::Result<v1::StatusResponse> {
+    let group_by = match patience.deadline() {
+        Some(limit) => limit.checked_sub(ANSWER_TIME).unwrap_or(limit),
+        None => Instant::now() + SETTLE_TIMEOUT,
     };
     let is_awaited = |doubt| match doubt {
         // Only the operator can end this state.
@@ -68,7 +87,7 @@ pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::S
     };
 
     let mut status = link.status().await?;
-    while doubt_of(&status, Subject::Group).is_some_and(is_awaited) {
+    while doubt_of(&status, subject).is_some_and(is_awaited) {
         sleep(POLL).await;
         status = link.status().await.map_err(expect_restart)?;
     }

@@ -278,7 +278,7 @@ fn subscription(args: &Subscribe) -> rumors::Options {
         topics: args.topic.iter().map(ToString::to_string).collect(),
         exact: args.exact,
         fifo: args.fifo,
-        once: args.once,
+        once: args.once.then(|| Patience::within(args.call.timeout)),
         is_named: args.receive.name.is_some(),
         start: since.or(args.last.map(Start::Last)),
         batch_max: batch_max(&args.receive),

@@ -14,7 +14,7 @@ use crate::{
         },
     },
     connection::{Misconfigured, NoAgent},
-    doubt::{doubt_of, settle},
+    doubt::{catch_up, doubt_of},
     explanation::Explanation,
     link::{Link, Patience, Policy, Retry},
 };
@@ -33,13 +33,13 @@ const KEPT: &str = "the subscriber keeps values that the agent lacks: the agent 
 
 /// The messages that a subscriber wants.
 #[derive(Clone, Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Options {
     /// Topics and patterns. Empty for all topics.
     pub topics: BTreeSet<String>,
     pub exact: bool,
     pub fifo: bool,
-    pub once: bool,
+    /// Set if the subscriber ends with the present messages: how long it waits for a current answer.
+    pub once: Option<Patience>,
     pub is_named: bool,
     pub start: Option<Start>,
     pub batch_max: u32,
@@ -85,7 +85,7 @@ pub async fn read<I: From<Item>>(
         source.received = Ledger::take_from(&mut decode(&cursor)?);
         source.options.start = Some(Start::Cursor(cursor));
     }
-    source.doubt.wants_earlier = source.options.start.is_some() || source.options.once;
+    source.doubt.wants_earlier = source.options.start.is_some() || source.options.once.is_some();
 
     link.repeat_with(Policy::Open, &mut source, Source::attempt).await
 }
@@ -114,7 +114,7 @@ impl<I: From<Item>> Source<I> {
             start,
             fifo,
             batch,
-            once,
+            once: once.is_some(),
             values: true,
             tracks_values: true,
             blocks: true,
@@ -141,14 +141,15 @@ impl<I: From<Item>> Source<I> {
     }
 
     async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let Options { fifo, once, is_named, .. } = self.options;
+        let Options { fifo, is_named, .. } = self.options;
+        let once = self.options.once.is_some();
         let request = self.request()?;
         ensure_features(link, &request).await?;
 
         // Only an agent that is current during the call compares the saved values. A later status does not prove that.
         let mut earlier_doubt = None;
-        if once && is_named {
-            earlier_doubt = doubt_of(&settle(link, Patience::Brief).await?, Subject::Values);
+        if let Some(patience) = self.options.once {
+            earlier_doubt = catch_up(link, patience).await?.filter(|_| is_named);
         }
 
         let mut calls = link.agent.calls.clone();

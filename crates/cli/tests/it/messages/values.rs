@@ -90,6 +90,7 @@ fn agent_without_its_group_says_that_values_may_be_old() {
     group.stop();
 
     group.start(1, DATA).wait_for("ready");
+    let patient = group.spawn(1, "subscribe config --once --timeout 2m");
     group.run(1, "get config").prints(0, "old").reports(0, "has not caught up");
     group.run(1, "subscribe config --count 1 --output json").prints(0, r#""may_be_old":true"#);
     group.run(1, "get other").reports(1, "has not caught up");
@@ -97,6 +98,7 @@ fn agent_without_its_group_says_that_values_may_be_old() {
     group.run(1, "publish config older --retain --id a").reports(1, "has not caught up");
 
     group.start(0, DATA);
+    patient.pipe("").prints(0, "new");
     wait_until("the new value", || {
         let ended = group.run(1, "get config");
         ended.stdout.contains("new") && ended.stderr.is_empty()

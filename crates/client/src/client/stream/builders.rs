@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 pub struct SubscribeBuilder {
     setup: Setup,
     options: rumors::Options,
+    once: bool,
 }
 
 /// The options of [`Client::deliveries`].
@@ -43,7 +44,7 @@ struct Setup {
 
 impl SubscribeBuilder {
     pub(crate) fn new(client: Client) -> Self {
-        Self { setup: Setup::new(client), options: <_>::default() }
+        Self { setup: Setup::new(client), options: <_>::default(), once: false }
     }
 
     /// Adds a topic or pattern.
@@ -66,7 +67,7 @@ impl SubscribeBuilder {
 
     /// Begins with all stored messages by default, and ends after those that the agent has now.
     pub fn once(mut self) -> Self {
-        self.options.once = true;
+        self.once = true;
         self
     }
 
@@ -95,14 +96,15 @@ impl SubscribeBuilder {
     }
 
     async fn open(self) -> anyhow::Result<Stream<Message>> {
-        let Self { setup, options } = self;
+        let Self { setup, options, once } = self;
+        let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(options.subject()).await?;
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let report =
             place.as_ref().map(|place| place.report(setup.client.calls.target, options.filter()));
 
         let options =
-            rumors::Options { is_named: place.is_some(), batch_max: BATCH_MAX, ..options };
+            rumors::Options { once, is_named: place.is_some(), batch_max: BATCH_MAX, ..options };
         let (sender, batches) = mpsc::channel(1);
         let read = rumors::read(options, link, saved, sender);
 
