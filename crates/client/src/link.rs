@@ -213,7 +213,7 @@ impl Link {
 
     fn announce_outage(&self, cause: &anyhow::Error) {
         let text = if cause.is::<Postponed>() {
-            format!("trying again: {cause}")
+            format!("trying again: {cause:#}")
         } else {
             format!("lost the agent at {}; waiting for it", self.agent.address)
         };

@@ -137,7 +137,10 @@ fn outage(status: &StatusResponse) -> Option<String> {
         format!("Waiting for {}", needed(status).map_or_else(all, String::from))
     } else if !status.quorum {
         let machines = needed(status).map(|machines| format!(" for {machines}"));
-        format!("No majority: locks and ordered messages are waiting{}", machines.unwrap_or_default())
+        format!(
+            "No majority: locks and ordered messages are waiting{}",
+            machines.unwrap_or_default()
+        )
     } else if !unheard.is_empty() {
         format!("Not responding: {}", first_names(&unheard))
     } else if status.draining.is_some() {
