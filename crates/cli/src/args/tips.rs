@@ -25,7 +25,8 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
 
     let word = own[at];
     let previous = own[at.saturating_sub(1)];
-    let command = own.iter().skip(1).fold(root, |it, word| it.find_subcommand(word).unwrap_or(it));
+    let command =
+        own[..at].iter().skip(1).fold(root, |it, word| it.find_subcommand(word).unwrap_or(it));
     let is_lock = command.get_name() == "lock";
 
     let guess = GUESSES.iter().find(|it| (it.0, it.1) == (command.get_name(), word));
