@@ -61,7 +61,7 @@ pub(crate) async fn break_lock(
     check_in_use(&holds.status().await)?;
 
     // Without any holder, the exchange proves that this member is up to date.
-    let mut before = current_holders(&table.node, &lock).await.map_err(unavailable)?;
+    let mut before = current_holders(&table.node, &lock).await?;
     if let Some(fence) = request.holder {
         keep_only(fence, &mut before, &lock, table).await?;
     }
@@ -81,10 +81,12 @@ pub(crate) async fn break_lock(
 
     // An ordinary lock may have become a hold meanwhile.
     let fences: BTreeSet<u64> = ordinary.iter().map(|holder| holder.fence).collect();
-    let mut left = current_holders(&table.node, &lock).await.map_err(unknown)?;
+    let mut left = current_holders(&table.node, &lock).await?;
     left.retain(|holder| fences.contains(&holder.fence));
     if left.iter().any(|holder| holder.hold.is_some()) {
-        broken.extend(break_holds(&lock, &by, &left, table, holds).await?);
+        // A part of the break has taken effect, so the client must not repeat it.
+        let held = break_holds(&lock, &by, &left, table, holds).await;
+        broken.extend(held.map_err(|status| unknown(status.message()))?);
     }
 
     broken.sort_by_key(|holder| holder.fence);
@@ -118,18 +120,22 @@ async fn keep_only(
 }
 
 /// Returns all holders of a lock. A silent member may have one, so this waits until it answers or is removed.
-async fn current_holders(node: &Node, lock: &LockName) -> anyhow::Result<Vec<Holder>> {
+async fn current_holders(node: &Node, lock: &LockName) -> Result<Vec<Holder>, Status> {
     let started = Instant::now();
 
     loop {
-        let Holders { holders, silent, .. } = node.holders(lock.clone()).await?;
+        let Holders { holders, silent, .. } =
+            node.holders(lock.clone()).await.map_err(unavailable)?;
         if silent.is_empty() {
             return Ok(holders);
         }
 
         if started.elapsed() >= SILENCE_MAX {
             let names: Vec<&str> = silent.iter().map(Name::as_str).collect();
-            anyhow::bail!("these members do not say who holds the lock: {}", names.join(", "));
+            return Err(unknown(format!(
+                "these members do not say who holds the lock: {}",
+                names.join(", ")
+            )));
         }
         sleep(RETRY_DELAY).await;
     }

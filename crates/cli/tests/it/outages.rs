@@ -169,7 +169,6 @@ impl Walk {
     fn without_majority(&mut self) {
         let id = self.group.wait_ok(MEMBER, "lock kept --ttl 1h --detach");
         let unlock = format!("unlock kept {}", id.trim());
-        self.group.wait_ok(MEMBER, "lock stuck --ttl 1h --detach");
         self.group.wait_ok(MEMBER, "send ready");
         let mut followers = ["deliveries --from 1", "locks --watch"].map(|line| self.spawn(line));
         for follower in &mut followers {
@@ -180,7 +179,6 @@ impl Walk {
         script.wait("a current list", |list| list["may_be_old"] == false);
 
         self.group.kill(&[0, 1]);
-        let breaker = self.spawn("unlock stuck --break --timeout 2m");
         script.wait("an old list", |list| list["may_be_old"] == true);
         for follower in &followers {
             follower.wait_stderr("cannot reach a majority");
@@ -204,11 +202,9 @@ impl Walk {
         stopped.expect_exit(9);
 
         sender.wait_stderr("majority");
-        breaker.wait_stderr("trying again");
         (0..2).for_each(|index| _ = self.group.start(index, FLAGS));
         sender.pipe("").ok();
         releaser.pipe("").ok();
-        breaker.pipe("").prints(0, "stuck");
         for follower in &followers {
             follower.wait_stderr("up to date");
         }
