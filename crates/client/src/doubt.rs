@@ -54,30 +54,11 @@ impl Warning {
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
 pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::StatusResponse> {
-    // The work needs a part of the time limit, especially with the old state of an agent without a majority.
     let now = Instant::now();
-    let majority_by = patience.deadline().map_or(now, |limit| now + (limit - now) / 2);
-    wait_out(link, Subject::Group, patience, majority_by).await
-}
-
-/// Waits like [`settle`] until the agent has the published messages of its group. That needs no majority.
-pub(crate) async fn catch_up(
-    link: &mut Link,
-    patience: Patience,
-) -> anyhow::Result<Option<Reason>> {
-    let status = wait_out(link, Subject::Values, patience, Instant::now()).await?;
-    Ok(doubt_of(&status, Subject::Values))
-}
-
-async fn wait_out(
-    link: &mut Link,
-    subject: Subject,
-    patience: Patience,
-    majority_by: Instant,
-) -> anyhow::Result<v1::StatusResponse> {
-    let group_by = match patience.deadline() {
-        Some(limit) => limit.checked_sub(ANSWER_TIME).unwrap_or(limit),
-        None => Instant::now() + SETTLE_TIMEOUT,
+    // The work needs a part of the time limit, especially with the old state of an agent without a majority.
+    let (group_by, majority_by) = match patience.deadline() {
+        Some(limit) => (limit.checked_sub(ANSWER_TIME).unwrap_or(limit), now + (limit - now) / 2),
+        None => (now + SETTLE_TIMEOUT, now),
     };
     let is_awaited = |doubt| match doubt {
         // Only the operator can end this state.
@@ -87,11 +68,25 @@ async fn wait_out(
     };
 
     let mut status = link.status().await?;
-    while doubt_of(&status, subject).is_some_and(is_awaited) {
+    while doubt_of(&status, Subject::Group).is_some_and(is_awaited) {
         sleep(POLL).await;
         status = link.status().await.map_err(expect_restart)?;
     }
     Ok(status)
+}
+
+/// Waits while the agent lacks published messages of its group, for at most half of a time limit.
+pub(crate) async fn catch_up(link: &mut Link, patience: Patience) -> anyhow::Result<()> {
+    let Some(limit) = patience.deadline() else { return Ok(()) };
+    let now = Instant::now();
+    let until = now + (limit - now) / 2;
+
+    while Instant::now() < until
+        && doubt_of(&link.status().await?, Subject::Values) == Some(Reason::Behind)
+    {
+        sleep(POLL).await;
+    }
+    Ok(())
 }
 
 /// Lets a call that waits for an agent to find its group survive its restart. An agent restarts to return to its previous group.

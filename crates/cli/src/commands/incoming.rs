@@ -75,16 +75,20 @@ impl Source<'_> {
     async fn read(
         self,
         link: Link,
+        once: Option<Patience>,
         saved: Option<Position>,
         path: Option<PathBuf>,
         sender: mpsc::Sender<Batch>,
     ) -> anyhow::Result<()> {
         match self {
-            Self::Rumors(args) => rumors::read(subscription(args), link, saved, sender).await,
+            Self::Rumors(args) => {
+                let options = rumors::Options { once, ..subscription(args) };
+                rumors::read(options, link, saved, sender).await
+            }
             Self::Order(args) => {
                 let options = order::Options {
                     start: args.from,
-                    once: args.once.then(|| Patience::within(args.call.timeout)),
+                    once,
                     resets: false,
                     place: path,
                     batch_max: batch_max(&args.receive),
@@ -114,6 +118,8 @@ struct Command<'a> {
     call: &'a Call,
     receive: &'a Receive,
     patience: Patience,
+    /// Set with `--once`: how long the command waits for a current answer.
+    once: Option<Patience>,
     /// Requests that the command finishes its current messages and exits.
     stop: Shutdown,
 }
@@ -125,7 +131,8 @@ impl<'a> Command<'a> {
             Source::Order(args) if args.once => Patience::only_within(call.timeout),
             _ => Patience::within(call.timeout),
         };
-        Self { source, call, receive, patience, stop: Shutdown::new() }
+        let once = source.is_once().then(|| Patience::within(call.timeout));
+        Self { source, call, receive, patience, once, stop: Shutdown::new() }
     }
 
     async fn run(self) -> anyhow::Result<ExitCode> {
@@ -187,7 +194,7 @@ impl<'a> Command<'a> {
         let replacements =
             Replacements::new(target.clone(), source.wants_history() && saved.is_none());
         let (sender, batches) = mpsc::channel(read_ahead);
-        let read = Box::pin(source.read(link, saved, path, sender));
+        let read = Box::pin(source.read(link, self.once, saved, path, sender));
 
         let report = OptionFuture::from(place.as_ref().map(|place| place.report(target, topics)));
         let left = receive.count.unwrap_or(u64::MAX);
@@ -278,7 +285,7 @@ fn subscription(args: &Subscribe) -> rumors::Options {
         topics: args.topic.iter().map(ToString::to_string).collect(),
         exact: args.exact,
         fifo: args.fifo,
-        once: args.once.then(|| Patience::within(args.call.timeout)),
+        once: None,
         is_named: args.receive.name.is_some(),
         start: since.or(args.last.map(Start::Last)),
         batch_max: batch_max(&args.receive),

@@ -14,6 +14,7 @@ use crate::{
     doubt::{Warning, doubt_of, settle},
     history::{Lag, Reader, Step, Verdict},
     link::{Link, Patience, Policy, RETRY_DELAY, Retry},
+    target::RESTART_MAX,
 };
 use futures_util::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
@@ -132,7 +133,11 @@ impl<I: From<Item>> Source<I> {
     async fn prepare(&mut self, link: &mut Link) -> anyhow::Result<()> {
         // A position means nothing without its group.
         if self.options.place.is_some() || self.reader.position().is_some() {
+            let deadline = self.deadline_for_group();
             while self.on_status(&link.status().await?)? == Verdict::Wait {
+                if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+                    return Err(incomplete(v1::Reason::Outside));
+                }
                 self.send_items().await?;
                 sleep(RETRY_DELAY).await;
             }
@@ -143,9 +148,7 @@ impl<I: From<Item>> Source<I> {
         if let Some(end) = self.fixed_end() {
             // Without its group, the agent may never get the rest.
             let doubt = doubt_of(&status, Subject::Group).filter(|_| status.position < end);
-            return doubt.map_or(Ok(()), |doubt| {
-                Err(unreachable_end(&format!("the output is incomplete: {doubt}")))
-            });
+            return doubt.map_or(Ok(()), |doubt| Err(incomplete(doubt)));
         }
 
         while self.on_status(&status)? == Verdict::Behind
@@ -163,6 +166,12 @@ impl<I: From<Item>> Source<I> {
         }
         self.end = Some(current_position(&status));
         Ok(())
+    }
+
+    /// When a reader gives up an agent that is outside its group. A follower and a named reader never do.
+    fn deadline_for_group(&self) -> Option<Instant> {
+        let patience = self.options.once.filter(|_| self.options.place.is_none())?;
+        patience.deadline().max(Some(Instant::now() + RESTART_MAX))
     }
 
     async fn open(&mut self, link: &mut Link) -> anyhow::Result<Order> {
@@ -396,6 +405,10 @@ impl<I: From<Item>> Source<I> {
         room.send(Batch::new(take(&mut self.items), self.reader.position().map(Position::Order)));
         Ok(())
     }
+}
+
+fn incomplete(doubt: v1::Reason) -> anyhow::Error {
+    unreachable_end(&format!("the output is incomplete: {doubt}"))
 }
 
 /// None if the agent does not respond.

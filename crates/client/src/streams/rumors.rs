@@ -14,7 +14,7 @@ use crate::{
         },
     },
     connection::{Misconfigured, NoAgent},
-    doubt::{catch_up, doubt_of},
+    doubt::{catch_up, doubt_of, settle},
     explanation::Explanation,
     link::{Link, Patience, Policy, Retry},
 };
@@ -145,11 +145,14 @@ impl<I: From<Item>> Source<I> {
         let once = self.options.once.is_some();
         let request = self.request()?;
         ensure_features(link, &request).await?;
+        if let Some(patience) = self.options.once {
+            catch_up(link, patience).await?;
+        }
 
         // Only an agent that is current during the call compares the saved values. A later status does not prove that.
         let mut earlier_doubt = None;
-        if let Some(patience) = self.options.once {
-            earlier_doubt = catch_up(link, patience).await?.filter(|_| is_named);
+        if once && is_named {
+            earlier_doubt = doubt_of(&settle(link, Patience::Brief).await?, Subject::Values);
         }
 
         let mut calls = link.agent.calls.clone();

@@ -111,7 +111,7 @@ class Rumors:
 
     def read(self, link: Link, inbox: Inbox[Rumor]) -> Steps[None]:
         yield from self._check_features(link)
-        if self._once and self._cursor:
+        if self._once:
             yield from self._await_group(link)
 
         if self._cursor:
@@ -161,10 +161,15 @@ class Rumors:
             event = yield from link.next(events)
 
     def _await_group(self, link: Link) -> Steps[None]:
-        """Waits for an agent that has just started. Only a current one takes back lost values."""
-        settled = (None, Doubt.NO_MAJORITY, Doubt.STRAY)
-        while self._settling.left() and doubt_of((yield from link.status()), "values") not in settled:
+        """Waits for an agent that has just started."""
+        while self._settling.left() and self._is_awaited(doubt_of((yield from link.status()), "values")):
             yield RETRY
+
+    def _is_awaited(self, doubt: Doubt | None) -> bool:
+        """A new stream needs only the messages. Only a current agent takes back the lost values of an old one."""
+        if self._cursor:
+            return doubt not in (None, Doubt.NO_MAJORITY, Doubt.STRAY)
+        return doubt is Doubt.BEHIND
 
     def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor], has_doubt: bool) -> Steps[None]:
         cursor = Cursor(event.cursor)
