@@ -67,7 +67,7 @@ fn upgrade_and_downgrade_beside_a_starved_machine() {
         // Stalls count once all members run this version.
         if next == PROGRAM {
             wait_until("the starved machine to observe", || {
-                group.json(STARVED, "status --timeout 1m")["observer"] == true
+                group.json(STARVED, "status --timeout 1m")["role"] == "observer"
             });
         }
     }
