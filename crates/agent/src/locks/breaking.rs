@@ -79,14 +79,15 @@ pub(crate) async fn break_lock(
     let (told, untold) = break_ordinary(&request, &lock, &ordinary, table).await;
     broken.extend(told);
 
+    // A part of the break has taken effect, so the client must not repeat it.
+    let after_effect = |status: Status| unknown(status.message());
+
     // An ordinary lock may have become a hold meanwhile.
     let fences: BTreeSet<u64> = ordinary.iter().map(|holder| holder.fence).collect();
-    let mut left = current_holders(&table.node, &lock).await?;
+    let mut left = current_holders(&table.node, &lock).await.map_err(after_effect)?;
     left.retain(|holder| fences.contains(&holder.fence));
     if left.iter().any(|holder| holder.hold.is_some()) {
-        // A part of the break has taken effect, so the client must not repeat it.
-        let held = break_holds(&lock, &by, &left, table, holds).await;
-        broken.extend(held.map_err(|status| unknown(status.message()))?);
+        broken.extend(break_holds(&lock, &by, &left, table, holds).await.map_err(after_effect)?);
     }
 
     broken.sort_by_key(|holder| holder.fence);
