@@ -171,7 +171,7 @@ impl StatusSource {
             return Err("leaving the group".into());
         }
         if self.drain.is_active() {
-            return Err("draining: leaving the group when the running commands have ended".into());
+            return Err("draining: exiting when the running commands have ended".into());
         }
 
         self.group.route.upstream().refreshed().await;

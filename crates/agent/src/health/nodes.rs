@@ -182,7 +182,7 @@ fn reachability(
         (Err(why), _) => Err(observed_at(address, |at| format!("not reachable at {at}: {why}"))
             .with_hint("check that it is running and that no firewall blocks the port")),
         (Ok(probe), _) if probe.drains => {
-            Err(observed("draining: it leaves when its commands have ended")
+            Err(observed("draining: it exits when its commands have ended")
                 .with_hint("restart no other member until it is back"))
         }
         // An observer has no links to most members.

@@ -94,7 +94,7 @@ pub(super) fn describe(
     notes.extend(
         draining
             .iter()
-            .map(|name| format!("{name} is draining: it leaves when its locks are released")),
+            .map(|name| format!("{name} is draining: it exits when its locks are released")),
     );
     if !silent.is_empty() {
         notes.push(format!(

@@ -203,7 +203,7 @@ pub(super) fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[
     }
 
     let drains = |name: &String| {
-        format!("{} is draining: it leaves when its locks are released", escape(name))
+        format!("{} is draining: it exits when its locks are released", escape(name))
     };
     lines.extend(draining.iter().map(drains));
     if !silent.is_empty() {

@@ -12,7 +12,7 @@ pub(super) fn stalling() -> String {
 
 pub(super) fn resting(cause: Cause, probation: Duration) -> String {
     format!(
-        "warning: {}; it leaves the vote to better machines, until it has been fit for {} s",
+        "warning: {}; it lets better machines vote, until it has been fit for {} s",
         symptom(cause, "this machine"),
         probation.as_secs()
     )

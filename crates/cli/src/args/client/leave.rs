@@ -16,7 +16,7 @@ Examples:
 The group continues without the agent. To rejoin, start the agent again. For a restart or an upgrade, send the agent \
 SIGTERM instead: that spares the commands, which go on if the agent is back within a few seconds.
 
-An agent that drains grants no new locks, and leaves when its last command has ended. It goes on \
+An agent that drains grants no new locks, and exits when its last command has ended. It goes on \
 draining if you interrupt this command. Call it again to change the time limit.
 
 With --keep-vote, a machine in a group of three remains the witness. If it does not return, run `roundelay forget`.")]

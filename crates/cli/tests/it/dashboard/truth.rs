@@ -193,7 +193,7 @@ fn failed_jobs_and_drain(page: &mut Page) {
     let _holder = group.hold(1, "leader");
     let _drain = group.spawn(1, "leave --drain 1h");
     page.see("locks", "web2 is draining");
-    page.see("overview", "draining: it leaves");
+    page.see("overview", "draining: it exits");
     page.matches_doctor(&group);
     page.inspect("broken");
 }
