@@ -166,6 +166,17 @@ def test_ordered_once_fails_if_its_end_is_gone(fake: FakeAgent, after_restart: d
             messages.get(timeout=10)
 
 
+def test_ordered_once_fails_if_its_agent_stays_outside_its_group(
+    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(order, "RESTART_MAX", 0.3)
+    serve_order(fake, {"view": 0, "position": 0})
+    with roundelay.deliveries(once=True) as messages:
+        assert next(messages).position == 1
+        with pytest.raises(roundelay.Unavailable, match="group"):
+            messages.get(timeout=10)
+
+
 def test_missed_positions_stay_pending_until_they_are_finished(fake: FakeAgent) -> None:
     def deliveries(request: _api.Proto, _context: grpc.ServicerContext) -> Events:
         yield {"missed": {"from": getattr(request, "from"), "to": 3}}

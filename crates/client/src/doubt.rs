@@ -75,7 +75,7 @@ pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::S
     Ok(status)
 }
 
-/// Waits while the agent lacks published messages of its group, for at most half of a time limit.
+/// Waits while the agent lacks published messages of its group, for at most half of the time that is left.
 pub(crate) async fn catch_up(link: &mut Link, patience: Patience) -> anyhow::Result<()> {
     let Some(limit) = patience.deadline() else { return Ok(()) };
     let now = Instant::now();

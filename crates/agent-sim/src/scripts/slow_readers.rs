@@ -114,3 +114,28 @@ fn reader_fails_if_its_agent_has_forgotten_its_end() {
         assert_eq!(read_once_across_a_restart(fleet).unwrap_err().kind(), ErrorKind::Unavailable);
     });
 }
+
+#[test]
+fn reader_of_the_order_fails_if_its_agent_stays_outside_its_group() {
+    on_fleet(Setup::of(3), |fleet| {
+        // The connection must not have room for all of them.
+        fleet.call(0, async |client| {
+            for _ in 0..12 {
+                client.send(vec![0; 600 << 10]).await.unwrap();
+            }
+        });
+        let reader = fleet.spawn(0, async {
+            let mut stream = connect().await.deliveries().start(1).once().await?;
+            stream.next().await?;
+            sleep(secs(20)).await;
+
+            while stream.next().await?.is_some() {}
+            Ok::<_, Error>(())
+        });
+
+        fleet.wait(secs(5));
+        (0..3).for_each(|at| fleet.kill(at));
+        fleet.start(0);
+        assert_eq!(fleet.join(reader).unwrap_err().kind(), ErrorKind::Unavailable);
+    });
+}

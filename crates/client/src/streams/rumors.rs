@@ -140,20 +140,27 @@ impl<I: From<Item>> Source<I> {
         }
     }
 
+    /// Lets a subscriber with an end wait for an agent that has just started. Returns the doubt that remains for a named one.
+    async fn await_agent(&self, link: &mut Link) -> anyhow::Result<Option<v1::Reason>> {
+        let Some(patience) = self.options.once else { return Ok(None) };
+        if !self.options.is_named {
+            catch_up(link, patience).await?;
+            return Ok(None);
+        }
+
+        settle(link, Patience::Brief).await?;
+        catch_up(link, patience).await?;
+
+        // Only an agent that is current during the call compares the saved values. A later status does not prove that.
+        Ok(doubt_of(&link.status().await?, Subject::Values))
+    }
+
     async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let Options { fifo, is_named, .. } = self.options;
+        let fifo = self.options.fifo;
         let once = self.options.once.is_some();
         let request = self.request()?;
         ensure_features(link, &request).await?;
-        if let Some(patience) = self.options.once {
-            catch_up(link, patience).await?;
-        }
-
-        // Only an agent that is current during the call compares the saved values. A later status does not prove that.
-        let mut earlier_doubt = None;
-        if once && is_named {
-            earlier_doubt = doubt_of(&settle(link, Patience::Brief).await?, Subject::Values);
-        }
+        let earlier_doubt = self.await_agent(link).await?;
 
         let mut calls = link.agent.calls.clone();
         let mut events = match wait(link, once, calls.listen(request.clone())).await? {

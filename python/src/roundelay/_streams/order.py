@@ -112,12 +112,14 @@ class Order:
                 case Verdict.WAIT if not (is_named or self._reader.was_reached):
                     if self._begins_without_group(link, status, settling):
                         return status
-                case Verdict.WAIT:
+                case Verdict.WAIT if is_named:
                     patience = Deadline(patience.timeout)
-                case Verdict.BEHIND if patience.left() == 0:
+                case Verdict.WAIT | Verdict.BEHIND if patience.left() == 0:
                     raise Unavailable(
                         f"the agent at {link.address} {self._problem_of(status) or Doubt.BEHIND}"
                     )
+                case Verdict.WAIT:
+                    pass
                 case Verdict.BEHIND:
                     was_behind |= doubt_of(status) is None
                 case Verdict.REPLACED:

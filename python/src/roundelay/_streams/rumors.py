@@ -166,7 +166,7 @@ class Rumors:
             yield RETRY
 
     def _is_awaited(self, doubt: Doubt | None) -> bool:
-        """A new stream needs only the messages. Only a current agent takes back the lost values of an old one."""
+        """A new stream needs only the messages. An old one needs a current agent to take back values."""
         if self._cursor:
             return doubt not in (None, Doubt.NO_MAJORITY, Doubt.STRAY)
         return doubt is Doubt.BEHIND
