@@ -7,7 +7,7 @@ use crate::{
 };
 use roundelay_client::{Schedule, Turn};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -104,4 +104,29 @@ fn success_counts_although_the_agent_has_restarted_during_the_work() {
             assert!(!fleet.runs_daily_job(0, "backup"));
         });
     }
+}
+
+#[test]
+fn caller_that_sees_its_grant_too_late_uses_up_no_attempt() {
+    on_fleet(observed(), |fleet| {
+        for (at, name) in fleet.present().into_iter().zip(["a", "b", "c", "d", "e"]) {
+            fleet.call(at, async move |client| {
+                let call = || client.job(name, Schedule::Every(secs(20))).attempts(1).into_future();
+                let earlier = client.lock(name).await.unwrap();
+
+                // The caller is suspended while the lock becomes free.
+                let mut late = call();
+                assert!(timeout(secs(1), &mut late).await.is_err());
+                drop(earlier);
+                sleep(millis(14_500)).await;
+
+                let error = late.await.unwrap_err();
+                assert!(error.to_string().contains("waited too long"), "{error}");
+                assert_eq!(client.history(name).await.unwrap(), []);
+
+                let Turn::Due(guard) = call().await.unwrap() else { panic!("not due") };
+                guard.finish(0).await.unwrap();
+            });
+        }
+    });
 }

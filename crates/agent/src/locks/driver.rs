@@ -3,7 +3,7 @@
 use super::{
     acquire::{Acquirer, Grant},
     call::{FirstGrant, LockCall},
-    grants::{Order, Release},
+    grants::{Order, Release, Work},
     holds::is_broken,
     local_holds::{RenewedHold, State},
 };
@@ -412,7 +412,7 @@ impl Driver<'_> {
         let started = Instant::now();
         self.returning = None;
 
-        if self.greeting.as_ref().is_some_and(|(due, _)| due.is_some()) {
+        if self.has_unused_run() {
             releaser.withdraw_run(&self.call.request, self.first.fence).await;
         }
 
@@ -436,9 +436,24 @@ impl Driver<'_> {
         }
     }
 
+    /// Returns whether a job has begun in the group, although its client has not started it.
+    fn has_unused_run(&self) -> bool {
+        match &self.greeting {
+            Some((due, _)) => due.is_some(),
+            None => self.call.job.is_some() && self.work() == Some(Work::Declined),
+        }
+    }
+
+    fn work(&self) -> Option<Work> {
+        self.release.as_ref().map(|release| release.work)
+    }
+
     /// Records the result of a job while its lock is still held. Fails if it may not be recorded.
     async fn record_and_release_grant(&mut self) -> Result<(), Status> {
-        let exit_code = self.release.as_ref().and_then(|release| release.exit_code);
+        let exit_code = match self.work() {
+            Some(Work::Ended { exit_code }) => exit_code,
+            Some(Work::Declined) | None => None,
+        };
         if let (Some(job), Some(code @ 1..)) = (&self.call.job, exit_code) {
             let events = &self.acquirer.group.events;
             events.job_failed(job.job.as_str(), job.call.machine.as_str(), self.first.fence, code);

@@ -83,11 +83,19 @@ pub(crate) enum Order {
 
 /// A request to release a lock.
 pub(crate) struct Release {
-    /// The result of the job, if the lock has one.
-    pub(crate) exit_code: Option<u32>,
+    pub(crate) work: Work,
     /// Notified once the next client can have the lock. An error means that the result of the job
     /// may not be recorded.
     pub(crate) done: oneshot::Sender<Result<(), Status>>,
+}
+
+/// What a client has done under its lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// The client has not started.
+    Declined,
+    /// The exit code is the result of the job, if the lock has one.
+    Ended { exit_code: Option<u32> },
 }
 
 // For the sessions.
@@ -214,14 +222,10 @@ impl Grants {
 // For other calls, and for the agent itself.
 impl Grants {
     /// Releases the lock with this ticket. Returns None if there is no such lock.
-    pub(crate) async fn release(
-        &self,
-        ticket: u64,
-        exit_code: Option<u32>,
-    ) -> Option<Result<(), Status>> {
+    pub(crate) async fn release(&self, ticket: u64, work: Work) -> Option<Result<(), Status>> {
         let orders = self.all.borrow().get(ticket)?.orders.clone();
         let (done, released) = oneshot::channel();
-        orders.send(Order::Release(Release { exit_code, done })).await.ok()?;
+        orders.send(Order::Release(Release { work, done })).await.ok()?;
         released.await.ok()
     }
 

@@ -17,7 +17,7 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
         "Jobs" => Need::Jobs,
         "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Force" | "Join"
-        | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock"
+        | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock" | "Decline"
         | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" => Need::Nothing,
         _ => return None,
     })

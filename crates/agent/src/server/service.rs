@@ -15,7 +15,7 @@ use crate::{
         breaking,
         call::{ClosedByAgent, LockCall, LockEvents},
         drain::{Drain, Purpose},
-        grants::Grants,
+        grants::{Grants, Work},
         holds::{MemberHolds, check_in_use, with_validity},
         jobs,
         sessions::LockSessions,
@@ -70,6 +70,12 @@ pub(crate) struct Service {
 impl Service {
     fn route(&self) -> &Route {
         &self.calls.group.route
+    }
+
+    async fn release_grant(&self, ticket: u64, work: Work) -> Reply<v1::UnlockResponse> {
+        let released = self.calls.grants.release(ticket, work).await;
+        released.ok_or_else(|| self.calls.sessions.unknown_ticket())??;
+        Ok(Response::new(v1::UnlockResponse {}))
     }
 
     /// The holds of this agent, if it is a member of the group that its operator wants.
@@ -211,9 +217,11 @@ impl v1::agent_server::Agent for Service {
 
     async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
         let v1::UnlockRequest { ticket, exit_code } = request.into_inner();
-        let released = self.calls.grants.release(ticket, exit_code).await;
-        released.ok_or_else(|| self.calls.sessions.unknown_ticket())??;
-        Ok(Response::new(v1::UnlockResponse {}))
+        self.release_grant(ticket, Work::Ended { exit_code }).await
+    }
+
+    async fn decline(&self, request: Request<v1::DeclineRequest>) -> Reply<v1::UnlockResponse> {
+        self.release_grant(request.get_ref().ticket, Work::Declined).await
     }
 
     async fn report_stopping(

@@ -591,6 +591,12 @@ pub struct UnlockRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeclineRequest {
+    /// Ticket of the grant.
+    #[prost(uint64, tag = "1")]
+    pub ticket: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoppingRequest {
     /// Ticket of the grant.
     #[prost(uint64, tag = "1")]
@@ -2164,6 +2170,29 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
             self.inner.unary(req, path, codec).await
         }
+        /// Releases a lock like Unlock, for a client that has not started its work. The run of a job is withdrawn, so it
+        /// uses up no attempt. Version 0.1.5 and earlier fail with UNIMPLEMENTED.
+        pub async fn decline(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeclineRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Decline",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Decline"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
         /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
         /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
@@ -3288,6 +3317,12 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
+        /// Releases a lock like Unlock, for a client that has not started its work. The run of a job is withdrawn, so it
+        /// uses up no attempt. Version 0.1.5 and earlier fail with UNIMPLEMENTED.
+        async fn decline(
+            &self,
+            request: tonic::Request<super::DeclineRequest>,
+        ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
         /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
         /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
         /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
@@ -3777,6 +3812,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnlockSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Decline" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeclineSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::DeclineRequest>
+                    for DeclineSvc<T> {
+                        type Response = super::UnlockResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeclineRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::decline(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeclineSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

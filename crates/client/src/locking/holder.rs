@@ -75,6 +75,14 @@ impl Holder {
         released.err()
     }
 
+    /// Releases the lock before any work, so that the run of a job is withdrawn (J13). If the agent does not answer, or
+    /// is too old for that, the run counts as one that has not reported back.
+    pub(super) async fn decline(mut self) {
+        let request = v1::DeclineRequest { ticket: self.granted.ticket };
+        drop(timeout(RELEASE_TIMEOUT, self.call.agent.calls.decline(request)).await);
+        self.call.close();
+    }
+
     /// Calls `Unlock`, again after each restart of the agent until `patience` completes.
     async fn unlock(
         &mut self,

@@ -135,7 +135,14 @@ impl<W: Waiter> Request<W> {
 
     /// Requests the lock until the agent grants it, also across a restart of the agent.
     pub async fn until_granted(&self) -> anyhow::Result<Holder> {
-        self.in_time(Box::pin(self.repeat(|agent| self.attempt(agent)))).await
+        let holder = self.in_time(Box::pin(self.repeat(|agent| self.attempt(agent)))).await?;
+
+        if self.job().and_then(JobCall::longest_wait).is_some_and(|limit| self.waited() > limit) {
+            Box::pin(holder.decline()).await;
+            let reason = JobError::TooLate.to_string().into();
+            anyhow::bail!(Refused { reason, is_busy: false });
+        }
+        Ok(holder)
     }
 
     /// Requests a detached hold until the agent grants it, also across a restart of the agent.
@@ -304,14 +311,6 @@ impl<W: Waiter> Request<W> {
 
             if resume.job.is_some() && due.is_none() {
                 return Err(self.too_old(&agent, "cannot remember jobs".into()).await);
-            }
-            if self
-                .job()
-                .and_then(JobCall::longest_wait)
-                .is_some_and(|longest| self.waited() > longest)
-            {
-                let reason = JobError::TooLate.to_string().into();
-                anyhow::bail!(Refused { reason, is_busy: false });
             }
 
             let deadline = self.deadline(&granted);
