@@ -1,5 +1,6 @@
 """An agent in this process, whose answers a test chooses."""
 
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -57,3 +58,10 @@ def refuse(_request: _api.Proto, context: grpc.ServicerContext) -> None:
 def disconnect(_request: _api.Proto, context: grpc.ServicerContext) -> None:
     """Ends a call without an outcome, like a connection that breaks."""
     context.abort(grpc.StatusCode.UNAVAILABLE, "Socket closed")
+
+
+def stay_open(context: grpc.ServicerContext) -> None:
+    """Returns when the client has ended the call."""
+    ended = threading.Event()
+    if context.add_callback(ended.set):
+        ended.wait()

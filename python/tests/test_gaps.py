@@ -2,7 +2,6 @@
 
 import asyncio
 import shutil
-import threading
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
@@ -12,7 +11,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, disconnect
+from fakes import FakeAgent, disconnect, stay_open
 from processes import wait_until
 from roundelay import _api, _calls, aio
 from roundelay._streams import history, link, order, watch
@@ -39,12 +38,6 @@ def cursor_before(sequence: int) -> bytes:
 def event_with(sequence: int) -> dict[str, object]:
     rumor = {"instance": INSTANCE, "sequence": sequence}
     return {"rumors": [rumor], "cursor": cursor_before(sequence + 1)}
-
-
-def stay_open(context: grpc.ServicerContext) -> None:
-    ended = threading.Event()
-    if context.add_callback(ended.set):
-        ended.wait()
 
 
 @pytest.fixture
@@ -175,6 +168,20 @@ def test_ordered_once_fails_if_its_agent_stays_outside_its_group(
         assert next(messages).position == 1
         with pytest.raises(roundelay.Unavailable, match="group"):
             messages.get(timeout=10)
+
+
+def test_ordered_once_waits_for_the_group_within_a_longer_timeout(
+    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(order, "RESTART_MAX", 0)
+    serve_order(fake, {"view": 0})
+    status = fake.methods["Status"]
+    questions = count()
+    # The restarted agent finds its group after some questions.
+    fake.methods["Status"] = lambda *call: status(*call) | ({"view": 1} if next(questions) > 8 else {})
+
+    with roundelay.deliveries(once=True, timeout=60) as messages:
+        assert [message.position for message in messages] == [1, 2, 3]
 
 
 def test_missed_positions_stay_pending_until_they_are_finished(fake: FakeAgent) -> None:

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, disconnect, refuse
+from fakes import FakeAgent, disconnect, refuse, stay_open
 from roundelay import _calls, _lock, _lock_call
 from roundelay._streams import link, order
 
@@ -62,9 +62,10 @@ def succeed(*_: object) -> dict[str, object]:
     return {}
 
 
-def grant(*_: object) -> Iterator[object]:
+def grant(_request: object, context: grpc.ServicerContext) -> Iterator[object]:
     yield {"granted": {"lease_ms": 1000, "deadline_ns": int((_lock.now() + 600) * 1e9)}}
     yield {"held": {"hold": "a"}}
+    stay_open(context)
 
 
 def script(fake: FakeAgent, method: str, *answers: Answer) -> list[object]:

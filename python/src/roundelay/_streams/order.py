@@ -94,7 +94,7 @@ class Order:
     def _await_order(self, link: Link, is_named: bool) -> Steps[_api.Proto]:
         """Waits until the next position is valid at the agent, and returns its status."""
         settling = Deadline(SETTLE_TIMEOUT)
-        patience = Deadline(RESTART_MAX if self._once else None)
+        patience = Deadline(max(RESTART_MAX, self._search.left() or 0) if self._once else None)
         was_behind = False
         end_lag = Lag()
         while True:
