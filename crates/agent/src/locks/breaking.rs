@@ -60,17 +60,22 @@ pub(crate) async fn break_lock(
     }
     check_in_use(&holds.status().await)?;
 
+    // Once a part of the break has taken effect, the client must not repeat it.
+    let after_effect = |status: Status| unknown(status.message());
+
     // Without any holder, the exchange proves that this member is up to date.
     let mut before = current_holders(&table.node, &lock).await?;
     if let Some(fence) = request.holder {
         keep_only(fence, &mut before, &lock, table).await?;
     }
-    report_break(&lock, &before, table, holds).await?;
+    let is_recorded = report_break(&lock, &before, table, holds).await?;
+
     let (held, ordinary): (Vec<_>, Vec<_>) =
         before.into_iter().partition(|holder| holder.hold.is_some());
     let mut broken = Vec::new();
     if !held.is_empty() || ordinary.is_empty() {
-        broken = break_holds(&lock, &by, &held, table, holds).await?;
+        let answer = break_holds(&lock, &by, &held, table, holds).await;
+        broken = if is_recorded { answer.map_err(after_effect) } else { answer }?;
     }
     if ordinary.is_empty() {
         return Ok(v1::BreakResponse { broken, unreachable: Vec::new() });
@@ -78,9 +83,6 @@ pub(crate) async fn break_lock(
 
     let (told, untold) = break_ordinary(&request, &lock, &ordinary, table).await;
     broken.extend(told);
-
-    // A part of the break has taken effect, so the client must not repeat it.
-    let after_effect = |status: Status| unknown(status.message());
 
     // An ordinary lock may have become a hold meanwhile.
     let fences: BTreeSet<u64> = ordinary.iter().map(|holder| holder.fence).collect();

@@ -32,25 +32,27 @@ pub(crate) async fn report_leftover(
 }
 
 /// Records that the run under a lock is about to be stopped, so that no other machine repeats it (J12).
+/// Returns whether there was such a run.
 pub(crate) async fn report_break(
     lock: &LockName,
     holders: &[Holder],
     table: &LockTable,
     member: &MemberHolds,
-) -> Result<(), Status> {
+) -> Result<bool, Status> {
     let jobs = member.node.job_histories().await;
     let runs = jobs.iter().filter(|job| job.lock() == lock).filter_map(|job| job.last());
     let open: Vec<u64> =
         runs.filter(|it| it.run.outcome.is_none()).map(|it| it.run.fence).collect();
     if open.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
 
-    let holders = table.describe(lock, holders.to_vec()).await;
-    for holder in holders.iter().filter(|holder| open.contains(&holder.fence)) {
+    let mut running = table.describe(lock, holders.to_vec()).await;
+    running.retain(|holder| open.contains(&holder.fence));
+    for holder in &running {
         change(member, member.node.report_run(lock.clone(), holder.fence, Report::Broken)).await?;
     }
-    Ok(())
+    Ok(!running.is_empty())
 }
 
 /// Waits until all members have a change.
