@@ -30,7 +30,6 @@ use rustix::{
 use std::{
     env,
     ffi::OsString,
-    future::pending,
     io::{self, IsTerminal as _},
     os::unix::process::ExitStatusExt as _,
     process::{ExitCode, ExitStatus},
@@ -160,7 +159,7 @@ async fn acquire(
             granted.inspect_err(|error| report_dropped(request.job(), error, args, reporter))?;
         let due = holder.due.clone();
         let job_variables = variables(request.job(), &holder, args).await;
-        let mut held = HeldLock::new(holder, job_variables, args, reporter)?;
+        let held = HeldLock::new(holder, job_variables, args, reporter)?;
 
         let lock = args.name.to_string();
         let fence = held.holder.granted.fence;
@@ -172,11 +171,14 @@ async fn acquire(
         }
         match front.prepare(&held.descriptors()).await {
             Some(FrontEvent::Ready) => return Ok(Some(held)),
-            Some(_) => return Ok(None),
+            Some(_) => {
+                held.holder.decline().await;
+                return Ok(None);
+            }
             None => front.confirm_release(),
         }
 
-        held.holder.release(None, pending()).await;
+        held.holder.decline().await;
         reporter.report(&LockReport::Released { lock, fence });
         if front.next().await != FrontEvent::Ready {
             return Ok(None);

@@ -10,7 +10,7 @@ use crate::{
     link::RESTART_MAX,
 };
 use futures_util::FutureExt as _;
-use std::{pin::pin, time::Duration};
+use std::{future::ready, pin::pin, time::Duration};
 use tokio::{
     task::yield_now,
     time::{sleep, timeout},
@@ -77,9 +77,13 @@ impl Holder {
 
     /// Releases the lock before any work, so that the run of a job is withdrawn (J13). If the agent does not answer, or
     /// is too old for that, the run counts as one that has not reported back.
-    pub(super) async fn decline(mut self) {
+    pub async fn decline(mut self) {
         let request = v1::DeclineRequest { ticket: self.granted.ticket };
-        drop(timeout(RELEASE_TIMEOUT, self.call.agent.calls.decline(request)).await);
+        let answer = timeout(RELEASE_TIMEOUT, self.call.agent.calls.decline(request)).await;
+
+        if matches!(answer, Ok(Err(_))) {
+            self.release(None, ready(())).await;
+        }
         self.call.close();
     }
 

@@ -80,3 +80,19 @@ fn stopped_waiter_is_skipped() {
     assert_eq!(waiter.finish().ok(), "mine\n");
     group.stop();
 }
+
+#[test]
+fn stopped_waiter_uses_up_no_attempt_of_a_job() {
+    let mut group = Group::joined(2, "");
+    let job = "nightly --every 24h --attempts 1 -- echo ran";
+    let mut holder = group.hold(0, "nightly");
+    let mut waiter = group.enqueue(0, 1, job);
+
+    waiter.signal("STOP");
+    holder.release();
+    assert_eq!(group.ok(0, &format!("lock {job}")), "ran\n");
+
+    waiter.signal("CONT");
+    assert_eq!(waiter.finish().ok(), "");
+    group.stop();
+}
