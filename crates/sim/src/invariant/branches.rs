@@ -78,11 +78,17 @@ impl Branches {
             });
         }
 
+        let is_out = step.events().any(|event| matches!(event, stack::Event::Out { .. }));
         for Forced { recovery, followers, invariants, .. } in &mut self.forced {
             let follows = group == Some(recovery.former) && followers.contains(&who.node);
             invariants.facts.is_elsewhere =
                 group.is_some_and(|id| id != recovery.cluster) && !follows;
             invariants.check(who, step)?;
+
+            // A member can miss the forced view, and be removed by the former group. It then catches up with that group.
+            if follows && is_out {
+                followers.remove(&who.node);
+            }
         }
 
         self.first.facts.is_elsewhere = group.is_some_and(|id| self.find(id).is_some());
@@ -141,5 +147,58 @@ impl Branches {
     fn find(&self, group_id: u64) -> Option<&Invariants> {
         let forced = self.forced.iter().find(|forced| forced.recovery.cluster == group_id);
         forced.map(|forced| &forced.invariants)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::testing::*, *};
+    use crate::{Scenario, sim::Reading};
+    use roundelay_core::{protocol::Input, stack::Stack, time::Time};
+
+    const FORCE: Recovery = Recovery { cluster: 2, former: 1, after: 1 };
+
+    /// Returns the branches after node 2 has forced a view with node 1, which has not heard of that.
+    fn after_force() -> Branches {
+        let mut invariants = Invariants::default();
+        invariants.expect_gaps();
+        let mut branches = Branches::new(invariants);
+        branches.may_split = true;
+
+        let mut forced = record();
+        forced.installed.view = view_of(1 << 16, &[], &[1, 2]);
+        forced.installed.lineage = Some(FORCE);
+        branches.on_save(id(2), &forced);
+        branches.groups.extend([(who(1), FORCE.former), (who(2), FORCE.cluster)]);
+        branches
+    }
+
+    fn check(branches: &mut Branches, n: u64, line: Line) -> Result<(), Violation> {
+        let Line::Effect(effect) = line else { panic!("not an effect") };
+        let step = Step {
+            time: Time::ZERO,
+            node: id(n),
+            clock: Reading::default(),
+            input: Input::LinkUp(id(3)),
+            effects: &[effect],
+            machine: &Stack::new(Scenario::new(0).nodes[0].config.clone()),
+            ended: None,
+        };
+        branches.check(who(n), &step)
+    }
+
+    #[test]
+    fn member_of_a_forced_view_follows_it_until_the_former_group_removes_it() {
+        for is_out in [false, true] {
+            let mut branches = after_force();
+            check(&mut branches, 2, delivers(1, 1, 2, 1, "forced")).unwrap();
+            if is_out {
+                check(&mut branches, 1, is_removed()).unwrap();
+            }
+
+            let checked = check(&mut branches, 1, delivers(1, 1, 3, 1, "former"));
+            let violated = checked.err().map(|violation| violation.invariant);
+            assert_eq!(violated, (!is_out).then_some(OneOrder::NAME));
+        }
     }
 }
