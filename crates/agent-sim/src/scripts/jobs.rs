@@ -5,11 +5,11 @@ use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs, trace,
 };
-use roundelay_client::{Schedule, Turn};
+use roundelay_client::{Client, Schedule, Turn};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const DAY: Duration = Duration::from_hours(24);
+pub(super) const DAY: Duration = Duration::from_hours(24);
 
 impl Fleet {
     /// Starts a caller of a job. It returns whether the job has run there.
@@ -128,5 +128,23 @@ fn caller_that_sees_its_grant_too_late_uses_up_no_attempt() {
                 guard.finish(0).await.unwrap();
             });
         }
+    });
+}
+
+/// A run that ends without an exit code may have done its work. If it did not count, the job would exceed its attempts.
+#[test]
+fn stopped_run_uses_up_its_attempt() {
+    let call = async |client: Client| client.job("pay", Schedule::Every(DAY)).attempts(1).await;
+
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.call(0, async move |client| {
+            let Turn::Due(guard) = call(client).await.unwrap() else { panic!("not due") };
+            sleep(secs(1)).await;
+            guard.release().await.unwrap();
+        });
+
+        let is_due =
+            fleet.call(1, async move |client| matches!(call(client).await.unwrap(), Turn::Due(_)));
+        assert!(!is_due, "the job runs twice with one attempt");
     });
 }

@@ -97,3 +97,22 @@ fn undecided_renewals_do_not_extend_a_lock() {
         assert!(fleet.join(service) <= fleet.join(standby));
     });
 }
+
+/// An answer waits in the socket of a frozen observer. If the time to live counted from its arrival, the holder would outlast its lock.
+#[test]
+fn late_answer_to_a_renewal_does_not_extend_a_lock() {
+    // One of these freezes begins while a renewal is under way.
+    for delay_ms in (0..1250).step_by(80) {
+        on_fleet(Setup { latency: millis(60), ..observed() }, |fleet| {
+            let service = start_service(fleet, OBSERVER, |lock| lock.ttl(secs(10)), Duration::ZERO);
+            let standby = fleet.wait_for_lock(0, "service");
+            fleet.wait(secs(1) + millis(delay_ms));
+
+            fleet.freeze(OBSERVER);
+            fleet.wait(millis(500));
+            fleet.isolate(OBSERVER);
+            fleet.stall(OBSERVER, secs(4));
+            assert!(fleet.join(service) <= fleet.join(standby), "two holders after {delay_ms} ms");
+        });
+    }
+}

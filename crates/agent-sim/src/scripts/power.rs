@@ -1,11 +1,13 @@
 //! All members lose power at once, and a majority of them returns.
 
-use super::{OBSERVER, observed, on_fleet};
+use super::{OBSERVER, jobs::DAY, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, Storage, connect},
-    secs, trace,
+    millis, secs, trace,
 };
+use roundelay_client::{Schedule, Turn};
 use std::time::Duration;
+use tokio::time::sleep;
 
 const LONG_TTL: Duration = secs(60);
 
@@ -70,6 +72,39 @@ fn jobs_do_not_run_again() {
 
         fleet.power_failure(&[1, 2]);
         assert_eq!(jobs.map(|job| fleet.runs_daily_job(1, job)), [false; 2]);
+    });
+}
+
+/// Results that wait for a busy disk are saved in one write. A job that is missing from that write would run again.
+#[test]
+fn jobs_that_end_together_do_not_run_again() {
+    on_fleet(Setup::of(3), |fleet| {
+        // The first result goes into a snapshot, and the later ones only into the journal.
+        assert!(fleet.runs_daily_job(0, "first"));
+        fleet.wait(secs(6));
+        (0..3).for_each(|at| fleet.slow_down_disk(at, millis(200)));
+
+        let jobs = [("a", 0), ("b", 40), ("c", 80), ("d", 120)];
+        let callers = jobs.map(|(job, delay_ms)| {
+            let end = trace::now() + secs(3) + millis(delay_ms);
+            fleet.spawn(0, async move {
+                let turn = connect().await.job(job, Schedule::Every(DAY)).await.unwrap();
+                let Turn::Due(guard) = turn else { panic!("not due") };
+
+                sleep(end.saturating_sub(trace::now())).await;
+                guard.finish(0).await.unwrap();
+            })
+        });
+        for caller in callers {
+            fleet.join(caller);
+        }
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        fleet.heal();
+        fleet.start_all(&[0, 1, 2]);
+        for (job, _) in jobs {
+            assert!(!fleet.runs_daily_job(1, job), "{job} runs again after a confirmed success");
+        }
     });
 }
 

@@ -57,6 +57,32 @@ fn value_under_a_lock_is_on_a_majority_of_the_disks() {
     });
 }
 
+/// The witness continues with either member. If one disk were enough, the other member could return without the value.
+#[test]
+fn value_under_a_lock_is_on_both_disks_beside_a_witness() {
+    on_fleet(Setup::of(3), |fleet| {
+        set(fleet, 0, "old");
+        fleet.wait(secs(1));
+        fleet.cut_power(2);
+        fleet.wait(secs(15));
+
+        fleet.slow_down_disk(1, millis(700));
+        fleet.call(0, async |client| {
+            let _guard = client.lock("motd").await.unwrap();
+            client.set("motd", "new").await.unwrap();
+        });
+
+        (0..2).for_each(|at| fleet.cut_power(at));
+        fleet.heal();
+        fleet.start_all(&[1, 2]);
+        let value = fleet.call(1, async |client| {
+            let _guard = client.lock("motd").await.unwrap();
+            client.get("motd").await.unwrap().unwrap()
+        });
+        assert_eq!(value.payload, "new");
+    });
+}
+
 #[test]
 fn value_under_a_lock_fails_if_most_disks_cannot_save_it() {
     on_fleet(Setup::of(3), |fleet| {
