@@ -78,9 +78,15 @@ fn call_that_needs_other_machines_waits_for_them_until_its_limit() {
 }
 
 #[test]
-fn other_call_without_a_majority_fails_by_its_limit() {
-    let calls = [Call::Renew, Call::Release, Call::Break, Call::Get, Call::Jobs, Call::Pause];
-    expect_times(&calls, Fleet::isolate, Some(LIMIT), |_| Duration::ZERO..=LIMIT);
+fn call_that_is_refused_without_a_majority_is_repeated_until_its_limit() {
+    let calls = [Call::Renew, Call::Release, Call::Break, Call::Pause];
+    expect_times(&calls, Fleet::isolate, Some(LIMIT), |_| LIMIT..=LIMIT);
+}
+
+#[test]
+fn read_waits_for_a_majority_for_at_least_half_of_its_limit() {
+    let calls = [Call::Get, Call::Jobs];
+    expect_times(&calls, Fleet::isolate, Some(LIMIT), |_| LIMIT / 2..=LIMIT);
 }
 
 #[test]
