@@ -147,10 +147,17 @@ test-agents:                         ## whole agents in virtual time: the script
 sim-short:
 	$(call run_tests,--test simulator) golden nodes_join_a_group_of_one
 
-SHORT_SCRIPTS = call_limits locks partitions power promptness rotation timeouts under_lock witness
+# Whole modules, and single scripts of the slower ones.
+SHORT_SCRIPTS = call_limits locks partitions power promptness rotation timeouts under_lock witness \
+  force::power_cut_follows_force \
+  jobs::stopped_run_uses_up_its_attempt \
+  pods::deleted_pod_waits_for_its_holds \
+  repetitions::waiting_calls_get_the_whole_time_for_each_restart \
+  starved::starved_member_stays_until_its_ordinary_lock_ends \
+  values::value_under_a_lock_is_on_both_disks_beside_a_witness
 
 sim-agents-short:
-	$(call run_tests,--test agents) ::tests:: $(SHORT_SCRIPTS:%=scripts::%::) power_cut_follows_force
+	$(call run_tests,--test agents) ::tests:: $(SHORT_SCRIPTS:%=scripts::%)
 
 test-basics:                         ## each algorithm, the agent and the Rust client, with real processes
 	$(call run_tests,--test it) --test-threads $(THREADS) tokenring:: gossip:: multicast:: agent:: client:: locks:: order::
