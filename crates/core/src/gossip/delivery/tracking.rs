@@ -25,7 +25,7 @@ use alloc::{
 };
 use core::time::Duration;
 
-/// Maximum number of open questions from other origins.
+/// Maximum number of remembered questions from other origins.
 const QUESTIONS_MAX: usize = 1024;
 
 /// Maximum number of receivers in one message.
@@ -53,7 +53,7 @@ const QUESTION_AGE: Duration = Duration::from_secs(10);
 /// A rumor, by its origin and sequence number.
 type Key = (Origin, u64);
 
-/// The own rumors that are followed, and the open questions of other origins.
+/// The own rumors that are followed, and the questions of other origins.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Tracking {
     followed: BTreeMap<u64, Followed>,
@@ -78,6 +78,8 @@ struct Question {
     from: NodeId,
     inquiry: Inquiry,
     asked: Time,
+    /// Whether this node is one of the receivers.
+    is_delivered: bool,
     /// The nodes that were asked and have not answered.
     awaited: BTreeSet<NodeId>,
     /// The receivers that were not reported yet.
@@ -141,24 +143,23 @@ impl Tracking {
             return cx.send(from, Message::Hearers { inquiry, nodes: Vec::new() });
         }
 
-        let has_room = known.is_some() || self.questions.len() < QUESTIONS_MAX;
-        if !has_room || inquiry.hops == u32::MAX {
+        let is_known = known.is_some();
+        if inquiry.hops == u32::MAX || !(is_known || self.make_room()) {
             return shared.ignore(); // The origin will ask again.
         }
 
         let passed_on = Inquiry { hops: inquiry.hops + 1, ..inquiry };
         let awaited = ask(passed_on, level, Some(from), membership, shared, cx);
 
-        let mut unreported = Vec::new();
-
         // The question can overtake the rumor. If B listed itself merely because it was asked, the
         // origin would report a delivery that may never happen.
-        if shared.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard) {
-            unreported.push(shared.own.node);
-        }
+        let is_delivered =
+            shared.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard);
+        let unreported = is_delivered.then_some(shared.own.node).into_iter().collect();
 
+        let asked = cx.now();
         let question =
-            Question { from, inquiry, asked: cx.now(), awaited, unreported, answer_at: None };
+            Question { from, inquiry, asked, is_delivered, awaited, unreported, answer_at: None };
         let question = self.questions.entry(key).insert_entry(question).into_mut();
         question.answer(&mut self.alarm, &shared.neighbors, cx);
     }
@@ -192,6 +193,7 @@ impl Tracking {
     pub(super) fn on_delivered(&mut self, rumor: &Rumor, shared: &Shared, cx: &mut Cx<'_>) {
         let keys = (rumor.origin, rumor.sequence)..=(rumor.origin, rumor.last());
         for (_, question) in self.questions.range_mut(keys) {
+            question.is_delivered = true;
             question.unreported.push(shared.own.node);
             question.answer(&mut self.alarm, &shared.neighbors, cx);
         }
@@ -245,6 +247,21 @@ impl Tracking {
             assert_eq!(is_waiting, !question.unreported.is_empty(), "receivers have a deadline");
             assert!(!is_waiting || self.alarm.is_set(), "a delayed answer has a timer");
         }
+    }
+
+    /// Returns whether another question fits. A full table forgets the oldest finished one.
+    ///
+    /// A question is remembered so that it cannot circulate. But a node passes it on before it answers, so once all
+    /// asked nodes have answered, none of them sends it here again. A receiver that reports even later is counted in
+    /// the next round.
+    fn make_room(&mut self) -> bool {
+        if self.questions.len() < QUESTIONS_MAX {
+            return true;
+        }
+
+        let finished = self.questions.iter().filter(|(_, question)| question.is_finished());
+        let oldest = finished.min_by_key(|(_, question)| question.asked).map(|(key, _)| *key);
+        oldest.is_some_and(|key| self.questions.remove(&key).is_some())
     }
 
     /// Asks which of the nodes that are alive now have received an own rumor.
@@ -330,6 +347,11 @@ impl Followed {
 }
 
 impl Question {
+    /// Whether this node has reported itself, and the answers of all nodes that it has asked.
+    fn is_finished(&self) -> bool {
+        self.is_delivered && self.awaited.is_empty() && self.unreported.is_empty()
+    }
+
     /// Adds the receivers that a node has listed. Returns whether they answer this question.
     fn add_receivers(&mut self, from: NodeId, inquiry: Inquiry, mut nodes: Vec<NodeId>) -> bool {
         if self.inquiry.hops + 1 != inquiry.hops {

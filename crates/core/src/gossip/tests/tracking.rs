@@ -82,3 +82,51 @@ fn given_up_rumor_is_not_reported() {
     node.gossip.shared.store.give_up(Range { origin: origin(9), first: 1, last: 1 });
     assert_eq!(node.receive(1, question(9, 1, 1)), []);
 }
+
+/// Lets neighbour 1 ask for a rumor of node 9, a moment after the last input. Returns whether the node passes that on.
+fn takes_question(node: &mut TestNode, sequence: u64) -> bool {
+    let inquiry = Inquiry { origin: origin(9), sequence, round: 1, hops: 1 };
+    node.wait(1);
+
+    let effects = node.receive(1, Message::WhoHeard { inquiry, level: LEVELS });
+    sent_to(2, effects).any(|message| matches!(message, Message::WhoHeard { .. }))
+}
+
+/// Lets neighbour 2 report that it has a rumor of node 9.
+fn confirm(node: &mut TestNode, sequence: u64) {
+    let inquiry = Inquiry { origin: origin(9), sequence, round: 1, hops: 2 };
+    node.receive(2, Message::Hearers { inquiry, nodes: vec![peer(2)] });
+}
+
+/// A node whose table has the questions for the rumors 1 to 1024. It has neither these rumors nor an answer.
+fn with_full_table() -> TestNode {
+    let mut node = TestNode::with_record(tree(), &[1, 2]);
+    assert!((1..=1024).rev().all(|sequence| takes_question(&mut node, sequence)));
+    node
+}
+
+#[test]
+fn oldest_finished_question_makes_room() {
+    let mut node = with_full_table();
+    for sequence in [1, 2] {
+        node.receive(1, rumor(9, sequence, 1));
+        confirm(&mut node, sequence);
+    }
+
+    assert!(takes_question(&mut node, 2000));
+    assert!(!takes_question(&mut node, 1), "the younger question is still known");
+    assert!(takes_question(&mut node, 2001));
+    assert!(!takes_question(&mut node, 2002), "the table is limited");
+}
+
+#[test]
+fn open_question_keeps_its_place() {
+    let mut node = with_full_table();
+
+    // The first question lacks the answer of the neighbour, and the second one the rumor.
+    node.receive(1, rumor(9, 1, 1));
+    node.timer(Timer::Audience, 20);
+    confirm(&mut node, 2);
+
+    assert!(!takes_question(&mut node, 2000));
+}
