@@ -1,5 +1,6 @@
 //! Scenarios with fixed steps. A script shows its trace if it fails, or with `--nocapture`.
 
+mod audiences;
 mod call_limits;
 mod doctor;
 mod durations;

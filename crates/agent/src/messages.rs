@@ -19,9 +19,7 @@ use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
 use roundelay::{MessageId, Name, Node, PublishError, Publisher, Reach, Rumors, SendError, Topic};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{
-    UNKNOWN, invalid, random_id, refused, topic, unavailable, unknown, v1, with_outcome,
-};
+use roundelay_client::api::{invalid, random_id, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
 use std::{
@@ -35,12 +33,12 @@ use std::{
 use subscribers::Subscribers;
 use tokio::{
     sync::watch,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, timeout_at},
 };
 use tonic::{Code, Status};
 
-/// How long a publisher waits if delivery tracking is at its limit.
-const TRACKING_TIMEOUT: Duration = Duration::from_secs(1);
+/// A publisher waits at least this long for the node to follow its rumor, even past its deadline.
+const TRACKING_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Passes the messages of clients to the node.
 pub(crate) struct Messages {
@@ -215,25 +213,40 @@ impl Messages {
         // An agent that has just started does not know all members yet.
         let knows_all = nodes > 0 || before(until, self.wait_members_known()).await.is_some();
 
-        let busy = "the message is published, but too many callers wait for delivery reports";
-        let tracking = timeout(TRACKING_TIMEOUT, self.node.spread(sequence)).await;
-        let tracking =
-            tracking.map_err(|_| with_outcome(Code::ResourceExhausted, busy, UNKNOWN))?;
-        let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
-
         let is_enough = |reach: &Reach| match nodes {
             0 => reach.lacking == 0 && knows_all,
             nodes => reach.heard as u64 >= nodes,
         };
-        before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
 
-        let reach = tracking.reach();
+        // The node follows only so many rumors at once. An error would make the client repeat the call, and each
+        // repetition would publish another copy.
+        let turn_until = until.map(|until| until.max(Instant::now() + TRACKING_PATIENCE));
+        let reach = match before(turn_until, self.node.spread(sequence)).await {
+            Some(tracking) => {
+                let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
+                before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
+                tracking.reach()
+            }
+            None => self.initial_reach().await.ok_or_else(|| unknown(PublishError::Stopped))?,
+        };
+
         Ok(v1::Reach {
             enough: is_enough(&reach),
             heard: reach.heard as u64,
             lacking: reach.lacking as u64,
             missing: reach.missing,
         })
+    }
+
+    /// Returns the reach of a rumor that no other node has confirmed, or None if the node has stopped.
+    async fn initial_reach(&self) -> Option<Reach> {
+        let gossip = self.node.brief_status().await.gossip?;
+        let names = gossip.group.iter().map(|member| &member.name);
+        let mut missing: Vec<String> =
+            names.filter(|name| *name != self.node.name()).map(Name::to_string).collect();
+        missing.sort();
+
+        Some(Reach { heard: 1, lacking: gossip.members.saturating_sub(1), missing })
     }
 
     /// Waits until this agent knows all members of its group, and all nodes that they know.
