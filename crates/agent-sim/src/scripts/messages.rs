@@ -1,10 +1,11 @@
-//! A reader gets each message once, although its agent is away for a while.
+//! A reader gets each message once, or a gap, although its agent is away for a while.
 
 use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, connect},
     millis, secs,
 };
+use roundelay::host::simulated::Limits;
 use roundelay_client::Event;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -35,6 +36,34 @@ fn subscriber_continues_after_a_restart_of_its_agent() {
         fleet.start_all(&[1]);
         publish(fleet, "after");
         assert_eq!(fleet.join(subscriber), ["before", "meanwhile", "after"]);
+    });
+}
+
+#[test]
+fn large_message_that_is_partly_stored_is_a_gap() {
+    // An agent stores 1 MiB, so the others keep three of the files, and the end of the first one.
+    let limits = Limits { published_divisor: Some(128), ..Limits::default() };
+
+    on_fleet(Setup { limits, ..Setup::of(3) }, |fleet| {
+        let subscriber = fleet.spawn(1, async {
+            let mut stream = connect().await.subscribe("news").await.unwrap();
+            while let Ok(event) = timeout(secs(30), stream.next()).await {
+                if let Some(Event::Missed(_)) = event.unwrap() {
+                    return true;
+                }
+            }
+            false
+        });
+        fleet.wait(secs(3));
+        publish(fleet, "before");
+
+        fleet.stop(&[1]);
+        for _ in 0..4 {
+            fleet.call(0, async |client| client.publish("news", vec![0; 300_000]).await.unwrap());
+            fleet.wait(secs(2));
+        }
+        fleet.start_all(&[1]);
+        assert!(fleet.join(subscriber), "the subscriber has heard of no gap");
     });
 }
 

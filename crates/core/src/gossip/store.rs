@@ -326,7 +326,8 @@ impl Store {
         bytes + blocks.saturating_sub(INDEXED_FREE) * INDEX_BYTES
     }
 
-    /// Marks rumors that no neighbour retains as known, if there is room.
+    /// Marks rumors that no neighbour retains as known, if there is room. If they are the last missing chunks of a large
+    /// rumor, that is given up as a whole.
     pub(super) fn give_up(&mut self, Range { origin, first, last }: Range) {
         if !self.has_room_for(origin) {
             return;
@@ -337,6 +338,15 @@ impl Store {
         stream.change(origin, &mut self.changed);
         stream.known.insert(first, last);
         stream.give_up(first, last);
+
+        // No further chunk would end the wait for such a rumor, and no later one would be settled meanwhile.
+        let spans = self.incomplete.spans(origin);
+        let lost: Vec<_> = spans.filter(|(first, last)| stream.knows_all(*first, *last)).collect();
+        for (first, last) in lost {
+            let held = self.incomplete.remove(origin, first).expect("it was just listed");
+            self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
+            stream.give_up(first, last);
+        }
     }
 
     /// Reassembles the rumor of this chunk if no chunk is missing. Returns each rumor once.
@@ -344,8 +354,7 @@ impl Store {
         let origin = chunk.origin;
         let (first, last) = span(chunk)?;
         let stream = self.streams.get_mut(&origin)?;
-        let (is_known, end) = stream.known.span(first);
-        if !is_known || end < last {
+        if !stream.knows_all(first, last) {
             return None;
         }
 
@@ -508,7 +517,7 @@ impl Store {
     pub(super) fn settled(&self) -> impl Iterator<Item = (Origin, u64)> {
         let origins = self.streams.keys().filter(|origin| !self.unnamed.contains_key(origin));
         origins.map(|origin| {
-            let incomplete = self.incomplete.first(*origin).unwrap_or(u64::MAX);
+            let incomplete = self.incomplete.spans(*origin).next().map_or(u64::MAX, |span| span.0);
             (*origin, self.first_missing(*origin, 1).min(incomplete) - 1)
         })
     }

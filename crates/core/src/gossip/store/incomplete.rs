@@ -80,12 +80,13 @@ impl IncompleteRumors {
         before.is_some_and(|((of, _), rumor)| *of == origin && sequence <= rumor.last)
     }
 
-    /// The number of the first chunk of this origin's earliest incomplete rumor.
-    pub(super) fn first(&self, origin: Origin) -> Option<u64> {
-        self.rumors.range((origin, 0)..=(origin, u64::MAX)).next().map(|((_, first), _)| *first)
+    /// The numbers of the first and the last chunk of each incomplete rumor of this origin, the earliest first.
+    pub(super) fn spans(&self, origin: Origin) -> impl Iterator<Item = (u64, u64)> {
+        let rumors = self.rumors.range((origin, 0)..=(origin, u64::MAX));
+        rumors.map(|((_, first), rumor)| (*first, rumor.last))
     }
 
-    /// Removes a rumor that is complete. Returns the chunks that were held.
+    /// Removes a rumor that is complete or lost. Returns the chunks that were held.
     pub(super) fn remove(&mut self, origin: Origin, first: u64) -> Option<Vec<u64>> {
         self.rumors.remove(&(origin, first)).map(|rumor| rumor.held)
     }

@@ -72,6 +72,12 @@ impl Stream {
         !self.is_retired && (lists_records || self.known.end() > 1)
     }
 
+    /// Whether each number of this range has arrived, or was given up.
+    pub(super) fn knows_all(&self, first: u64, last: u64) -> bool {
+        let (is_known, end) = self.known.span(first);
+        is_known && last <= end
+    }
+
     /// The retained rumors, without the record.
     pub(super) fn user_rumors(&self) -> impl Iterator<Item = &Retained> {
         self.retained.range(1..).map(|(_, retained)| &**retained)

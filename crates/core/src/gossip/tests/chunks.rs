@@ -168,3 +168,25 @@ fn incomplete_rumors_are_not_settled() {
     node.receive(1, chunk(9, 1, 2));
     assert!(node.gossip.settled().eq([(origin(9), 3)]));
 }
+
+#[test]
+fn rumor_with_a_lost_chunk_is_given_up() {
+    for lost in 0..3 {
+        let mut node = TestNode::with_record(config(1 << 20), &[1]);
+        for index in (0..3).filter(|index| *index != lost) {
+            node.receive(1, chunk(9, 1, index));
+        }
+        node.receive(1, rumor(9, 4, 1));
+
+        let sequence = 1 + u64::from(lost);
+        node.timer(Timer::Want, 1000);
+        node.receive(1, forgotten(9, sequence, sequence));
+        node.timer(Timer::Want, 0);
+
+        assert!(node.gossip.settled().eq([(origin(9), 4)]), "without chunk {lost}");
+        assert!(!node.gossip.shared.store.was_delivered(origin(9), 3));
+
+        node.gossip.shared.store.expire(node.now + Duration::from_hours(1));
+        assert_eq!(node.status().retained_bytes, 0);
+    }
+}
