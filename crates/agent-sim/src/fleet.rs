@@ -303,6 +303,12 @@ impl Fleet {
         self.world.network().lose_packets(self.hosts[at].machine.ip, percent);
     }
 
+    /// Lets a firewall drop the new connections from a machine to all others.
+    pub(crate) fn bar_calls(&mut self, at: usize) {
+        self.note(at, "cannot call other machines");
+        self.world.network().bar_calls(self.hosts[at].machine.ip);
+    }
+
     /// Replaces a file in the data directory of a machine.
     pub(crate) fn write_data(&self, at: usize, name: &str, text: &str) {
         fs::write(self.hosts[at].machine.dir.join("data").join(name), text).unwrap();

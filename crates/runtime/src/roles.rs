@@ -78,6 +78,19 @@ impl Node {
         *self.shared().unfitness.borrow()
     }
 
+    /// Waits until this node wants to give up its place for its stalls, or until it no longer does.
+    #[doc(hidden)]
+    pub async fn wait_wants_to_yield(&self, wants: bool) {
+        let mut changes = self.shared().wants_to_yield.subscribe();
+        changes.wait_for(|now| *now == wants).await.expect("this handle keeps the sender");
+    }
+
+    /// Notes whether the application is connected to another member. Without one, this node keeps its place although it stalls.
+    #[doc(hidden)]
+    pub fn set_has_member(&self, has_member: bool) {
+        self.requests().send_now(Request::Roles(Command::HasMember(has_member)));
+    }
+
     /// Returns the newest plan that this node has heard of. On an observer, it may be out of date. A group that is not
     /// [open](crate::Group::open) has none, nor has one whose members all run an earlier version.
     pub fn plan(&self) -> Option<Arc<Plan>> {

@@ -58,6 +58,8 @@ pub(crate) struct Shared {
     pub(crate) has_holds: watch::Sender<bool>,
     /// Why the node was unfit to vote at the last timer.
     pub(crate) unfitness: watch::Sender<Option<Unfitness>>,
+    /// Whether the node wanted to give up its place for its stalls at the last timer.
+    pub(crate) wants_to_yield: watch::Sender<bool>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -130,6 +132,7 @@ impl Shared {
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),
             unfitness: watch::Sender::default(),
+            wants_to_yield: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

@@ -128,6 +128,34 @@ fn hold_outlasts_the_move_to_a_distant_member() {
 }
 
 #[test]
+fn hold_lasts_if_each_round_trip_costs_a_stall() {
+    on_fleet(Setup { latency: millis(200), ..Setup::of(3) }, |fleet| {
+        let holder = fleet.hold(2, "service");
+        fleet.wait(secs(3));
+
+        fleet.starve(2);
+        fleet.wait(2 * REPLACEMENT);
+        assert!(holder.is_running());
+    });
+}
+
+#[test]
+fn starved_member_stays_until_it_can_call_another_one() {
+    on_fleet(Setup::of(3), |fleet| {
+        let holder = fleet.hold(2, "service");
+        fleet.bar_calls(2);
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        assert!(holder.is_running() && fleet.has_member(2));
+
+        fleet.heal();
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        assert!(holder.is_running() && !fleet.has_member(2));
+    });
+}
+
+#[test]
 fn starved_observer_keeps_a_lock_that_is_granted_during_a_stall() {
     on_fleet(Setup { latency: millis(60), ..Setup::of(3) }, |fleet| {
         fleet.starve(2);

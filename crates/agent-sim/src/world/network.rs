@@ -33,6 +33,8 @@ pub(crate) struct Network {
     switched_on: BTreeSet<IpAddr>,
     /// The pairs of machines that cannot reach each other.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
+    /// The machines whose calls a firewall drops. They can still be called.
+    barred_callers: BTreeSet<IpAddr>,
     /// The share of the packets from and to each machine that get lost, in percent.
     losses: BTreeMap<IpAddr, usize>,
     /// The stalls of open connections, each with the lossy machine and its peer. The fleet takes them after each step.
@@ -67,6 +69,7 @@ impl Network {
             dns_delay: None,
             switched_on: BTreeSet::new(),
             cuts: BTreeSet::new(),
+            barred_callers: BTreeSet::new(),
             losses: BTreeMap::new(),
             stalls: Vec::new(),
             latency,
@@ -85,6 +88,10 @@ impl Network {
         self.cuts.extend([(one, other), (other, one)]);
     }
 
+    pub(crate) fn bar_calls(&mut self, host: IpAddr) {
+        self.barred_callers.insert(host);
+    }
+
     /// Limits the rate of each connection that a machine has to other machines now.
     pub(crate) fn throttle(&mut self, host: IpAddr, bytes_per_second: u32) {
         for end in &mut self.ends {
@@ -100,6 +107,7 @@ impl Network {
 
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
+        self.barred_callers.clear();
         self.losses.clear();
         self.ends.iter_mut().for_each(|end| end.byte_time = Duration::ZERO);
     }
@@ -189,7 +197,9 @@ impl Network {
     fn transmit(&mut self, id: usize) -> bool {
         let end = &self.ends[id];
         let route = (end.owner.host, end.remote_host());
-        if self.cuts.contains(&route) || !self.switched_on.contains(&route.1) {
+        let is_call = end.peer.is_none() && route.0 != route.1;
+        let is_barred = is_call && self.barred_callers.contains(&route.0);
+        if is_barred || self.cuts.contains(&route) || !self.switched_on.contains(&route.1) {
             self.ends[id].back_off();
             return false;
         }

@@ -601,6 +601,9 @@ impl Executor {
     fn announce_fitness(&self) {
         let state = self.stack().unfitness(self.now);
         self.shared.unfitness.send_if_modified(|known| std::mem::replace(known, state) != state);
+
+        let wants = self.stack().wants_to_yield(self.now);
+        self.shared.wants_to_yield.send_if_modified(|old| std::mem::replace(old, wants) != wants);
     }
 
     fn announce_values(&self) {
