@@ -22,6 +22,7 @@ mod ports;
 mod process;
 #[path = "../../../runtime/tests/it/proxy.rs"]
 pub(crate) mod proxy;
+mod starvation;
 pub(crate) mod terminal;
 pub(crate) mod web;
 
@@ -29,6 +30,7 @@ pub(crate) use dir::{Dir, PROGRAM};
 pub(crate) use group::Group;
 pub(crate) use ports::free_ports;
 pub(crate) use process::*;
+pub(crate) use starvation::Starvation;
 
 use serde_json::Value;
 use std::{

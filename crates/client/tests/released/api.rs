@@ -1,4 +1,4 @@
-//! The public API of release 0ab87a9a. `make released` writes this file: do not edit it.
+//! The public API of release 859ad65a. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -100,6 +100,7 @@ fn roundelay_client__Guard__attempt(a0: &roundelay_client::Guard) -> Option<u32>
 fn roundelay_client__Guard__previous(a0: &roundelay_client::Guard) -> Option<roundelay_client::Run> { roundelay_client::Guard::previous(a0) }
 fn roundelay_client__Guard__check(a0: &roundelay_client::Guard) -> Result<(), roundelay_client::Error> { roundelay_client::Guard::check(a0) }
 async fn roundelay_client__Guard__lost(a0: &roundelay_client::Guard) -> roundelay_client::Error { is_send(roundelay_client::Guard::lost(a0)).await }
+fn roundelay_client__Guard__begin_stop(a0: &roundelay_client::Guard) { roundelay_client::Guard::begin_stop(a0) }
 async fn roundelay_client__Guard__release(a0: roundelay_client::Guard) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Guard::release(a0)).await }
 async fn roundelay_client__Guard__finish(a0: roundelay_client::Guard, a1: u8) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Guard::finish(a0, a1)).await }
 

@@ -1,4 +1,4 @@
-//! The public API of release 0ab87a9a. `make released` writes this file: do not edit it.
+//! The public API of release 859ad65a. `make released` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -356,9 +356,26 @@ fn core__disk__Event() where core::disk::Event: Clone + Copy + Eq + PartialEq + 
     let _ = |probation: std::time::Duration| -> It { It::Resting { probation } };
     let _: It = It::Recovered;
     let _ = |a0: core::id::NodeId| -> It { It::SlowMember(a0) };
+    let _ = |a0: core::id::NodeId| -> It { It::StallingMember(a0) };
+    let _: It = It::Stalling;
 }
 
 const _: std::time::Duration = core::disk::SLOW;
+
+fn core__fitness__Cause() where core::fitness::Cause: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = core::fitness::Cause;
+    let _: It = It::SlowDisk;
+    let _: It = It::CannotSave;
+    let _: It = It::Stalls;
+}
+
+const _: std::time::Duration = core::fitness::QUICK;
+
+fn core__fitness__Unfitness() where core::fitness::Unfitness: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
+    type It = core::fitness::Unfitness;
+    let _ = |it: &mut It, new: core::fitness::Cause| if let core::fitness::Unfitness { cause: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let core::fitness::Unfitness { is_past: old, .. } = it { *old = new };
+}
 
 fn core__gossip__Command() where core::gossip::Command: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = core::gossip::Command;
@@ -1485,6 +1502,8 @@ fn core__roles__Message() where core::roles::Message: Clone + Eq + PartialEq + S
     let _ = |view: u64, position: u64| -> It { It::Stopping { view, position } };
     let _ = |a0: std::time::Duration| -> It { It::SlowDisk(a0) };
     let _ = |a0: Vec<core::id::InstanceId>| -> It { It::Retired(a0) };
+    let _ = |a0: std::time::Duration| -> It { It::Stalled(a0) };
+    let _: It = It::CannotSave;
 }
 
 fn core__roles__Plan() where core::roles::Plan: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1869,6 +1888,8 @@ fn core__stack__Command() where core::stack::Command: Clone + Eq + From<core::no
     let _: It = It::HasDisk;
     let _ = |a0: std::time::Duration| -> It { It::DiskTested(a0) };
     let _ = |a0: Vec<(core::multicast::Ticket, bytes::Bytes)>| -> It { It::SendAll(a0) };
+    let _ = |a0: std::time::Duration| -> It { It::DiskFailed(a0) };
+    let _ = |a0: std::time::Duration| -> It { It::Stalled(a0) };
 }
 
 fn core__stack__Config() where core::stack::Config: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1958,6 +1979,7 @@ fn core__stack__Progress() where core::stack::Progress: Clone + Copy + Default +
 fn core__stack__Stack() where core::stack::Stack: Clone + Eq + PartialEq + Send + Sync + Unpin + core::protocol::Protocol<Message = core::stack::Message, Timer = core::stack::Timer, Command = core::stack::Command, Event = core::stack::Event> + std::fmt::Debug + std::hash::Hash {
     type It = core::stack::Stack;
 }
+fn core__stack__Stack__unfitness(a0: &core::stack::Stack, a1: core::time::Time) -> Option<core::fitness::Unfitness> { core::stack::Stack::unfitness(a0, a1) }
 fn core__stack__Stack__progress(a0: &core::stack::Stack) -> core::stack::Progress { core::stack::Stack::progress(a0) }
 fn core__stack__Stack__last_view(a0: &core::stack::Stack) -> Option<core::stack::LastView> { core::stack::Stack::last_view(a0) }
 fn core__stack__Stack__within(a0: core::stack::Config, a1: &core::gossip::Roster, a2: std::time::Duration) -> core::stack::Stack { core::stack::Stack::within(a0, a1, a2) }

@@ -5,7 +5,7 @@ use super::{
     trio::{Kind, Trio, field},
     witness::pair_with_witness,
 };
-use crate::harness::{Dir, Group, Process, json_lines, retry, wait_until};
+use crate::harness::{Dir, Group, Process, Starvation, json_lines, retry, wait_until};
 use serde_json::Value;
 use std::{path::Path, thread};
 
@@ -14,9 +14,9 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 13] = [
+    let runs: [fn(&Path) -> Output; 14] = [
         ring, gossip, order, agents, jobs, schedules, holds, values, readers, faults, witness,
-        demo, benchmarks,
+        starved, demo, benchmarks,
     ];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
@@ -325,6 +325,9 @@ fn faults(program: &Path) -> Output {
     }
 
     // The creator of a group breaks ties, so the first agent loses its majority.
+    let members = group.json(0, "members");
+    let first = members["members"].as_array().unwrap().iter().find(|it| it["decides_tie"] == true);
+    output.push(("members (entry that decides a tie)".into(), first.unwrap().clone()));
     group.kill(&[1]);
     output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
     for line in ["get config", "locks unused", "jobs"] {
@@ -353,6 +356,17 @@ fn witness(program: &Path) -> Output {
     let mut subscriber = group.spawn(2, "subscribe config --output json");
     output.push(("subscribe (old)".into(), subscriber.wait_for("rumor")));
     output
+}
+
+/// An agent that stalls again and again.
+fn starved(program: &Path) -> Output {
+    let mut group = Group { program: program.into(), ..Group::new(1) };
+    group.join(0, "--data-dir $NAME");
+
+    let starvation = Starvation::of(&group[0]);
+    let status = wait_as(&group, "unfit", "status --timeout 1m", r#""cause":"stalls""#);
+    starvation.end();
+    vec![status]
 }
 
 /// The demo and the simulator.

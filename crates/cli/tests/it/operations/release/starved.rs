@@ -1,44 +1,13 @@
 //! A rolling upgrade and a downgrade beside a machine that runs for only a tenth of the time.
 
 use crate::{
-    harness::{Group, PROGRAM, Process, ms, signal, wait_until},
+    harness::{Group, PROGRAM, Starvation, wait_until},
     released::programs,
-};
-use std::{
-    sync::mpsc::{self, RecvTimeoutError, Sender},
-    thread::{self, JoinHandle},
 };
 
 /// The default time to live grows with the lease, and has to outlast a restart on a busy machine.
 const FLAGS: &str = "--data-dir $NAME --lease 15s";
 const STARVED: usize = 3;
-
-/// Lets a process run for 0.2 s in every two seconds.
-struct Starvation {
-    end: Sender<()>,
-    thread: JoinHandle<()>,
-}
-
-impl Starvation {
-    fn of(process: &Process) -> Self {
-        let pid = process.id().to_string();
-        let (end, ended) = mpsc::channel();
-
-        let thread = thread::spawn(move || {
-            while ended.recv_timeout(ms(200)) == Err(RecvTimeoutError::Timeout) {
-                signal(&pid, "STOP");
-                thread::sleep(ms(1800));
-                signal(&pid, "CONT");
-            }
-        });
-        Self { end, thread }
-    }
-
-    fn end(self) {
-        drop(self.end);
-        self.thread.join().unwrap();
-    }
-}
 
 #[test]
 fn upgrade_and_downgrade_beside_a_starved_machine() {
@@ -64,7 +33,7 @@ fn upgrade_and_downgrade_beside_a_starved_machine() {
             assert!(holder.is_running(), "{:?}", holder.finish());
         }
 
-        // Stalls count once all members run this version.
+        // Stalls do not count beside members of 0.1.5 or earlier.
         if next == PROGRAM {
             wait_until("the starved machine to observe", || {
                 group.json(STARVED, "status --timeout 1m")["role"] == "observer"
