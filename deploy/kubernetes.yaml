@@ -1,6 +1,12 @@
-# A group of three agents. For any other number, change "replicas" and --expect before the first start. Later, only
-# scale the set: the group keeps up to seven members, and further agents observe. If you scale below three, also run
-# `roundelay forget POD` for each pod that is gone, because the group still counts on its vote. Create the key first:
+# A group of three agents. For any other number, change "replicas" and --expect before the first start.
+#
+# Later, scale the set: the group keeps up to seven members, and further agents observe.
+# - Scale up only while the group runs. Otherwise, three new pods can create a second group.
+# - Change "replicas" here, too. Otherwise, the next `kubectl apply` resets the number, and deletes all further pods at once.
+# - Change --expect to that number before this file creates a group again.
+# - If you scale below three, run `roundelay forget POD` for each pod that is gone, because the group still counts on its vote.
+#
+# Create the key first:
 #   roundelay key generate && kubectl create secret generic roundelay --from-file=group.key
 #   kubectl apply -f kubernetes.yaml
 # Containers in the same pod reach the agent at 127.0.0.1:7464, so add your application's containers here.
@@ -14,6 +20,18 @@ spec:
   # agents only become ready after they have found each other.
   clusterIP: None
   publishNotReadyAddresses: true
+  selector: {app: roundelay}
+  ports:
+    - {name: agent, port: 7464}
+---
+# Pods outside the set take detached locks through this name. It lists only the pods that are ready, because an agent
+# grants no locks while it drains, which can take an hour.
+apiVersion: v1
+kind: Service
+metadata:
+  name: roundelay-ready
+spec:
+  clusterIP: None
   selector: {app: roundelay}
   ports:
     - {name: agent, port: 7464}

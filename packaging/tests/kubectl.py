@@ -2,7 +2,9 @@
 
 A pod is a network namespace with a host name. Its containers run the commands, the hooks and the readiness
 probe of the manifest, and directories stand for its volumes. As in a cluster, each new pod has a new address.
-Images, security contexts and the scheduler are left out. This program must run in namespaces of its own.
+The caller of this program stands for a pod outside the set. A service learns whether a pod is ready only when
+a command waits for that. Images, security contexts and the scheduler are left out. This program must run in
+namespaces of its own.
 """
 
 import json
@@ -45,7 +47,7 @@ def is_running(pid: int) -> bool:
 
 
 class Cluster:
-    """One headless service, and one stateful set."""
+    """Headless services, and one stateful set."""
 
     def __init__(self) -> None:
         self.state = json.loads(STATE.read_text()) if STATE.exists() else {"created": 0, "pods": {}}
@@ -60,10 +62,17 @@ class Cluster:
         return self.state["StatefulSet"]["spec"]["template"]["spec"]
 
     def apply(self, file: str) -> None:
-        self.state |= {it["kind"]: it for it in yaml.safe_load_all(Path(file).read_text())}
+        documents = list(yaml.safe_load_all(Path(file).read_text()))
+        self.state["services"] = [it for it in documents if it["kind"] == "Service"]
+        (self.state["StatefulSet"],) = (it for it in documents if it["kind"] == "StatefulSet")
 
         HOSTS.touch()
-        shell(f"mount --bind {HOSTS} /etc/hosts; ip link add switch type bridge; ip link set switch up")
+        shell(f"""
+            mount --bind {HOSTS} /etc/hosts
+            ip link add switch address 02:00:00:00:00:01 type bridge
+            ip address add 10.0.0.1/24 dev switch
+            ip link set switch up
+        """)
         self.scale(self.state["StatefulSet"]["spec"]["replicas"])
 
     def add_containers(self, file: str) -> None:
@@ -81,7 +90,7 @@ class Cluster:
         for pod in sorted(self.pods, reverse=True):
             self.delete(pod)
             self.create([pod])
-            self.wait_until_ready(pod)
+            self.wait_for_readiness(pod, True)
 
     def create(self, pods: list[str]) -> None:
         for pod in pods:
@@ -104,7 +113,7 @@ class Cluster:
         command = ["unshare", "--net", "--uts", "sh", "-ec", script]
         sandbox = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         assert sandbox.stdout.readline()
-        self.pods[pod] = {"pid": sandbox.pid, "address": address, "containers": {}}
+        self.pods[pod] = {"pid": sandbox.pid, "address": address, "is_ready": False, "containers": {}}
 
         inside = f"nsenter --target {sandbox.pid} --net ip"
         shell(f"""
@@ -130,11 +139,19 @@ class Cluster:
         self.update_dns()
 
     def update_dns(self) -> None:
-        service = self.state["Service"]
-        assert service["spec"]["publishNotReadyAddresses"]
+        labels = self.state["StatefulSet"]["spec"]["template"]["metadata"]["labels"]
+        records = []
 
-        name = service["metadata"]["name"]
-        HOSTS.write_text("".join(f"{pod['address']} {name}\n" for pod in self.pods.values()))
+        for service in self.state["services"]:
+            spec = service["spec"]
+            assert spec["clusterIP"] == "None"
+            assert spec["selector"] == labels
+
+            lists_all = spec.get("publishNotReadyAddresses")
+            listed = [pod for pod in self.pods.values() if lists_all or pod["is_ready"]]
+            records += [f"{pod['address']} {service['metadata']['name']}\n" for pod in listed]
+
+        HOSTS.write_text("".join(records))
 
     def with_volumes(self, pod: str, container: dict[str, Any], command: list[str]) -> list[str]:
         secrets = {it["name"]: it["secret"]["secretName"] for it in self.template["volumes"]}
@@ -146,7 +163,12 @@ class Cluster:
             command = [word.replace(f"={mount['mountPath']}/", f"={volume}/") for word in command]
         return command
 
-    def wait_until_ready(self, pod: str) -> None:
+    def wait_for_readiness(self, pod: str, is_ready: bool) -> None:
+        wait_until(f"the readiness of {pod} to be {is_ready}", lambda: self.probe(pod) == is_ready)
+        self.pods[pod]["is_ready"] = is_ready
+        self.update_dns()
+
+    def probe(self, pod: str) -> bool:
         agent = self.pods[pod]["containers"]["agent"]
         probe = agent["readinessProbe"]["httpGet"]
         (port,) = (it["containerPort"] for it in agent["ports"] if it["name"] == probe["port"])
@@ -154,9 +176,7 @@ class Cluster:
         request = rf"printf 'GET {probe['path']} HTTP/1.0\r\n\r\n' >&3"
         script = f"exec 3<>/dev/tcp/{self.pods[pod]['address']}/{port} && {request} && head -1 <&3"
         command = self.inside(pod, ["bash", "-c", script])
-        wait_until(
-            f"{pod} to be ready", lambda: b" 200 " in subprocess.run(command, capture_output=True).stdout
-        )
+        return b" 200 " in subprocess.run(command, capture_output=True).stdout
 
     def start(self, pod: str, command: list[str]) -> subprocess.Popen[bytes]:
         with Path(f"pod-{pod}.log").open("a") as log:
@@ -185,7 +205,9 @@ def main(arguments: list[str]) -> None:
             cluster.restart()
         case ["rollout", "status", "statefulset", cluster.name]:
             for pod in cluster.pods:
-                cluster.wait_until_ready(pod)
+                cluster.wait_for_readiness(pod, True)
+        case ["wait", "pod", pod, "--for", "condition=Ready=false"]:
+            cluster.wait_for_readiness(pod, False)
         case ["exec", pod, "-c", container, "--", *_] if container in cluster.pods[pod]["containers"]:
             os.execvp("nsenter", cluster.inside(pod, arguments[arguments.index("--") + 1 :]))
         case _:

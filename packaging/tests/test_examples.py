@@ -32,6 +32,30 @@ ISOLATED = [
     *("sh", "-c", 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up && "$@"', "sh"),
 ]
 
+#: The first pod drains, because a service that lists it gives its address first.
+LOCK_DURING_DRAIN = """
+```console
+$ roundelay key generate
+wrote group.key; …
+$ kubectl create secret generic roundelay --from-file=group.key
+$ kubectl apply -f deploy/kubernetes.yaml
+$ kubectl rollout status statefulset roundelay
+```
+
+<!-- keeps running -->
+```console
+job$ kubectl exec roundelay-0 -c agent -- roundelay lock backup -- ./migrate.sh
+migrating
+hook$ kubectl exec roundelay-0 -c agent -- roundelay leave --drain=1h --keep-vote
+```
+
+```console
+$ kubectl wait pod roundelay-0 --for=condition=Ready=false
+$ roundelay lock deploy --detach --ttl 1m --timeout 30s --agent {service} --group-key group.key
+4d669a27fa04c640
+```
+"""
+
 
 def page(name: str) -> Path:
     return ROOT / ("README.md" if name == "README" else f"docs/{name}.md")
@@ -68,15 +92,28 @@ def test_examples_print_what_the_page_shows(name: str, tmp_path: Path) -> None:
     play("terminals.py", [str(page(name)), *flags], tmp_path)
 
 
-@pytest.mark.slow
-def test_kubernetes_guide_works_with_the_manifest(tmp_path: Path) -> None:
+def play_in_cluster(transcript: Path, tmp_path: Path) -> None:
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     kubectl = tmp_path / "bin/kubectl"
     kubectl.parent.mkdir()
     kubectl.write_text(f'#!/bin/sh\nexec python3 "{Path(__file__).with_name("kubectl.py")}" "$@"\n')
     kubectl.chmod(0o755)
 
-    play("terminals.py", [str(page("kubernetes"))], tmp_path)
+    play("terminals.py", [str(transcript)], tmp_path)
+
+
+@pytest.mark.slow
+def test_kubernetes_guide_works_with_the_manifest(tmp_path: Path) -> None:
+    play_in_cluster(page("kubernetes"), tmp_path)
+
+
+@pytest.mark.slow
+def test_pod_outside_the_set_gets_a_lock_during_a_drain(tmp_path: Path) -> None:
+    service = re.findall(r"--agent ([\w-]+)", page("kubernetes").read_text())[0]
+    transcript = tmp_path / "drain.md"
+    transcript.write_text(LOCK_DURING_DRAIN.format(service=service))
+
+    play_in_cluster(transcript, tmp_path)
 
 
 def test_examples_of_the_help_work_as_typed(tmp_path: Path) -> None:
