@@ -158,6 +158,15 @@ def test_each_example_runs_or_says_why_not(name: str) -> None:
             assert (name, block.language) in tested, block.text
 
 
+@pytest.mark.parametrize("name", WITH_TRANSCRIPTS)
+def test_page_says_to_make_its_scripts_executable(name: str) -> None:
+    """terminals.py makes each file executable, so the examples would pass without that step."""
+    scripts = re.findall(r"(.*)\n\n<!-- file: (\S+\.sh) -->", page(name).read_text())
+
+    for introduction, script in scripts:
+        assert f"`chmod +x {script}`" in introduction or "make it executable" in introduction, script
+
+
 @pytest.mark.parametrize("name", [*GUIDES, *OPERATIONS])
 def test_guides_avoid_internal_terms(name: str) -> None:
     prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "…", BLOCK.sub("", page(name).read_text()))
