@@ -17,6 +17,7 @@ pub(crate) use fact::{Fact, Impairment};
 
 use crate::trace;
 use members::Members;
+use outages::Connected;
 use std::{
     cell::{Cell, RefCell, RefMut},
     collections::{BTreeMap, BTreeSet},
@@ -53,7 +54,7 @@ pub(crate) struct Judge {
     members: RefCell<Members>,
     entries: RefCell<Vec<Entry>>,
     /// The machines that have reached the majority, from each time on.
-    connected: RefCell<Vec<(Duration, BTreeSet<String>)>>,
+    connected: RefCell<Vec<(Duration, Connected)>>,
     /// The stalls that lost packets have caused, by lossy machine and peer.
     stalls: RefCell<BTreeMap<[String; 2], Vec<Range<Duration>>>>,
     /// The last time when the fleet was whole, and all machines had all data.

@@ -97,7 +97,12 @@ impl Machines {
 
     /// Returns the machines whose agents can answer a message in time. That needs no disk.
     pub(super) fn responsive(&self) -> BTreeSet<String> {
-        &self.running() - &self.impaired(&[Frozen, Starved, SlowUplink, PacketLoss])
+        &self.answering() - &self.impaired(&[Starved])
+    }
+
+    /// Returns the responsive machines, and those that answer after a stall.
+    pub(super) fn answering(&self) -> BTreeSet<String> {
+        &self.running() - &self.impaired(&[Frozen, SlowUplink, PacketLoss])
     }
 
     /// Returns the machines whose agents can do all of their work, as far as the network lets them.

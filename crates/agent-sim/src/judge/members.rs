@@ -1,6 +1,9 @@
 //! The members of the newest view that an agent has printed, and what has really become of them.
 
-use super::{Excuse, Fact, Impairment, Names, machines::Machines, trio::Trio, witness::Witness};
+use super::{
+    Excuse, Fact, Impairment, Names, machines::Machines, outages::Connected, trio::Trio,
+    witness::Witness,
+};
 use crate::{secs, trace};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -149,8 +152,15 @@ impl Members {
     }
 
     /// Returns the machines whose agents can renew holds: they reach a member of a majority that is not about to stop.
-    pub(super) fn connected(&self) -> Names {
-        let mut machines = &self.machines.responsive() - &self.machines.handed_over;
+    pub(super) fn connected(&self) -> Connected {
+        Connected {
+            at_all: self.connected_among(&self.machines.answering()),
+            without_stalls: self.connected_among(&self.machines.responsive()),
+        }
+    }
+
+    fn connected_among(&self, working: &Names) -> Names {
+        let mut machines = working - &self.machines.handed_over;
         let staying = &machines - self.machines.asked_to_stop();
         let mut majority = self.quorum(&staying);
         if self.lacks_only_copy() {

@@ -1,6 +1,6 @@
 //! Measures how long a machine could not renew its holds. "Outages" in `docs/lock-rules.md` has the rules.
 
-use super::{Entry, Fact, Impairment, Judge};
+use super::{Entry, Fact, Impairment, Judge, Names};
 use crate::{manual::REMOVAL, secs, trace};
 use std::{ops::Range, time::Duration};
 
@@ -14,6 +14,13 @@ pub(crate) struct Silence {
     pub(crate) lossy: String,
     pub(crate) peer: String,
     pub(crate) began: Duration,
+}
+
+/// The machines that reach a majority.
+pub(super) struct Connected {
+    pub(super) at_all: Names,
+    /// The machines that are not starved, and need no starved member for that.
+    pub(super) without_stalls: Names,
 }
 
 impl Judge {
@@ -40,21 +47,32 @@ impl Judge {
 
     /// Returns for how long the agent of a machine has reached no member of a majority, since this time.
     pub(crate) fn time_cut_off(&self, machine: &str, since: Duration) -> Duration {
-        self.cut_offs(machine).iter().map(|time| length_since(time, since)).sum()
+        let cut_offs = self.times_when(|it| !it.without_stalls.contains(machine));
+        cut_offs.iter().map(|time| length_since(time, since)).sum()
     }
 
+    /// Stalls begin no outage. They only prolong one, because a starved agent never runs for long enough to recover.
     pub(crate) fn longest_outage(&self, machine: &str, since: Duration) -> Duration {
-        let times = self.cut_offs(machine).into_iter().chain(self.removals(machine));
-        let outages = joined(times, RECOVERY);
-        outages.iter().map(|time| length_since(time, since)).max().unwrap_or_default()
+        let mut causes = self.times_when(|it| !it.at_all.contains(machine));
+        causes.extend(self.removals(machine));
+        causes.retain(|time| !length_since(time, since).is_zero());
+
+        let stalls = self.times_when(|it| !it.without_stalls.contains(machine));
+        let outages = joined(causes.iter().cloned().chain(stalls), RECOVERY);
+
+        let length = |cause: &Range<Duration>| {
+            let outage = outages.iter().find(|it| it.contains(&cause.start))?;
+            Some(length_since(&(cause.start..outage.end), since))
+        };
+        causes.iter().filter_map(length).max().unwrap_or_default()
     }
 
-    fn cut_offs(&self, machine: &str) -> Vec<Range<Duration>> {
+    fn times_when(&self, applies: impl Fn(&Connected) -> bool) -> Vec<Range<Duration>> {
         let mut times = Vec::new();
         let mut end = trace::now();
 
         for (start, connected) in self.connected.borrow().iter().rev() {
-            if !connected.contains(machine) {
+            if applies(connected) {
                 times.push(*start..end);
             }
             end = *start;
@@ -64,11 +82,11 @@ impl Judge {
 
     /// Returns when renewals have waited for a member that had gone silent, to all or only to this machine.
     fn removals(&self, machine: &str) -> Vec<Range<Duration>> {
-        use Impairment::{CutOff, Fading, FarEnd, FullDisk, SlowDisk};
+        use Impairment::{CutOff, Fading, FarEnd, FullDisk, SlowDisk, Starved};
 
         let entries = self.entries.borrow();
         let goes_silent = |it: &&Entry| match it.fact {
-            Fact::Impaired(SlowDisk | FullDisk) => false,
+            Fact::Impaired(SlowDisk | FullDisk | Starved) => false,
             Fact::Impaired(CutOff | FarEnd | Fading) if it.machine == machine => true,
             fact => fact.is_failure() && it.is_member && it.machine != machine,
         };
@@ -132,5 +150,17 @@ mod tests {
         assert_eq!(outage_after(&[("n1", frozen, 3), ("n0", frozen, 5)]), 8);
         assert_eq!(outage_after(&[("n1", slow_disk, 3), ("n0", frozen, 5)]), 5);
         assert_eq!(outage_after(&[("n0", Fact::Impaired(Impairment::Fading), 9)]), 4);
+    }
+
+    #[test]
+    fn stalls_count_only_after_another_failure() {
+        let starved = |machine| (machine, Fact::Impaired(Impairment::Starved), 20);
+        let crash = ("n2", Fact::Crashed, 9);
+
+        assert_eq!(outage_after(&[starved("n0")]), 0);
+        assert_eq!(outage_after(&[starved("n1"), starved("n2")]), 0);
+        assert_eq!(outage_after(&[starved("n0"), crash]), 9);
+        assert_eq!(outage_after(&[starved("n1"), crash]), 9);
+        assert_eq!(outage_after(&[starved("n2"), crash]), 4);
     }
 }

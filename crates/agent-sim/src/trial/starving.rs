@@ -17,7 +17,7 @@ const OBSERVES: &str = "this agent is an observer";
 impl Trial {
     /// Starves one member, and fills the disk of an observer that could replace it. After a while, a job and a message on
     /// another member may take only a little longer than before, and that observer must still run.
-    /// The starved machine has to keep a lock, although its stalls would excuse the loss of any other.
+    /// The starved machine has to keep its hold.
     pub(crate) fn starve_one(&mut self) {
         let members = self.settled_members();
         let drawn = self.dice.sample(members.clone(), 2);

@@ -47,6 +47,8 @@ struct Request {
     name: &'static str,
     access: Access,
     ttl: Option<Duration>,
+    /// The time at which the call began.
+    asked: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +69,10 @@ struct Holder {
     slot: Option<u32>,
 }
 
-const WRITER: Request = Request { name: "file", access: Access::Exclusive, ttl: None };
+const WRITER: Request =
+    Request { name: "file", access: Access::Exclusive, ttl: None, asked: Duration::ZERO };
 const READER: Request = Request { access: Access::Shared, ..WRITER };
-const WORKER: Request = Request { name: "pool", access: Access::Permit, ttl: None };
+const WORKER: Request = Request { name: "pool", access: Access::Permit, ..WRITER };
 const SERVICE: Request = Request { name: "service", ttl: Some(LONG_TTL), ..WRITER };
 const COUNTER: Request = Request { name: "counter", ..WRITER };
 
@@ -112,6 +115,7 @@ impl Locks {
         request: Request,
         work: impl AsyncFnOnce(&Guard) -> T,
     ) -> Option<T> {
+        let request = Request { asked: trace::now(), ..request };
         let Request { name, access, .. } = request;
         let acquired = user.limited(&self.judge).lock_call(|client| request.call(client)).await;
         let acquired = acquired.and_then(|guard| guard.check().map(|()| guard));

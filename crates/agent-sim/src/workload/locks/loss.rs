@@ -23,7 +23,8 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
 
     let survived = ttl.saturating_sub(OUTAGE_MARGIN);
     let survived = if setup.has_wrong_clocks { on_fastest_clock(survived) } else { survived };
-    let outage = judge.longest_outage(machine, last_renewal);
+    // The time to live begins with the request at the earliest, so an earlier outage has used up none of it.
+    let outage = judge.longest_outage(machine, last_renewal.max(holder.request.asked));
     let cannot_observe = !setup.has_key && judge.has_hit(machine, last_renewal, &[Fact::Removed]);
 
     let cases = [
@@ -31,6 +32,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (has_left(judge, holder), Excuse::AgentLeft),
         (is_ordinary(judge, holder) && has_lost_member(judge, holder), Excuse::NotYetAHold),
         (began_in_stall(judge, holder), Excuse::NotYetAHold),
+        (stopped_beside_stalls(judge, holder), Excuse::NotYetAHold),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
         (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
@@ -99,6 +101,18 @@ fn began_in_stall(judge: &Judge, holder: &Holder) -> bool {
     holder.request.ttl.is_none()
         && trace::now() <= *granted + LEASE
         && judge.starved_since(*granted).iter().any(|it| it == machine || may_have_granted(it))
+}
+
+/// Whether the agent was asked to stop while an ordinary lock still waited for a starved member, to become a hold.
+fn stopped_beside_stalls(judge: &Judge, holder: &Holder) -> bool {
+    let Holder { machine, granted, .. } = holder;
+    let is_early_stop = |it: &Entry| {
+        it.fact == Fact::AskedToStop && it.machine == *machine && it.time <= *granted + LEASE
+    };
+
+    holder.request.ttl.is_none()
+        && judge.since(*granted).iter().any(is_early_stop)
+        && judge.starved_since(*granted).iter().any(|it| judge.was_member_since(it, *granted))
 }
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {

@@ -55,6 +55,22 @@ fn loss_fails_until_the_agent_was_away_for_long() {
 }
 
 #[test]
+fn outage_before_the_request_excuses_no_loss() {
+    let locks = locks();
+    let early = Request { asked: trace::now(), ..SERVICE };
+    locks.judge.record("n0", Fact::Crashed);
+    trace::advance(secs(40));
+    locks.judge.record("n0", Fact::Started);
+    let late = Request { asked: trace::now(), ..SERVICE };
+    trace::advance(secs(1));
+
+    locks.on_loss(&locks.on_grant("n0", early, 1, None), "lost");
+    locks.judge.expect_excuses(&[Excuse::HolderCutOff]);
+    locks.on_loss(&locks.on_grant("n0", late, 2, None), "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
 fn failure_at_the_grant_excuses_only_the_holders_of_the_failed_member() {
     let locks = locks();
     let holders = [("n0", 1), ("n1", 2)].map(|(at, fence)| locks.on_grant(at, READER, fence, None));
@@ -117,9 +133,37 @@ fn slow_disk_excuses_only_the_holders_that_began_on_it() {
 #[test]
 fn stalls_of_another_member_excuse_no_holder() {
     let starved = |machine| [(machine, Fact::Impaired(Impairment::Starved))];
-    loss_after(&starved("n0"), &[], true).expect_excuses(&[Excuse::HolderCutOff]);
+    loss_after(&starved("n0"), &[], true).expect_excuses(&[Excuse::NotYetAHold]);
     loss_after(&[], &starved("n0"), true).expect_excuses(&[Excuse::NotYetAHold]);
     loss_after(&starved("n1"), &[], true).expect_violation("lost");
+}
+
+#[test]
+fn stop_beside_a_starved_member_excuses_only_new_holders() {
+    let locks = locks();
+    locks.judge.record("n1", Fact::Impaired(Impairment::Starved));
+    trace::advance(secs(10));
+    let early = locks.on_grant("n0", READER, 1, None);
+    trace::advance(secs(6));
+    let late = locks.on_grant("n0", READER, 2, None);
+    locks.judge.record("n0", Fact::AskedToStop);
+
+    locks.on_loss(&late, "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&early, "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
+fn stalls_alone_excuse_no_loss_of_a_hold() {
+    let locks = locks();
+    let holder = locks.on_grant("n0", WRITER, 1, None);
+    trace::advance(secs(1));
+    locks.judge.record("n0", Fact::Impaired(Impairment::Starved));
+
+    trace::advance(secs(20));
+    locks.on_loss(&holder, "lost");
+    locks.judge.expect_violation("lost");
 }
 
 #[test]
