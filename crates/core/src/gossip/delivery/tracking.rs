@@ -44,7 +44,7 @@ const GATHER: Duration = Duration::from_millis(20);
 /// with each round, up to [`ASK_AGAIN_MAX`]: late receivers report without being asked.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The longest time between two rounds. It is below [`QUESTION_AGE`], so a question is always open.
+/// The longest time between two rounds. It is below [`QUESTION_AGE`], so a question does not expire.
 const ASK_AGAIN_MAX: Duration = Duration::from_secs(8);
 
 /// A question that is not repeated for this long is forgotten.
@@ -249,19 +249,24 @@ impl Tracking {
         }
     }
 
-    /// Returns whether another question fits. A full table forgets the oldest finished one.
+    /// Returns whether another question fits. A full table forgets a finished one.
     ///
     /// A question is remembered so that it cannot circulate. But a node passes it on before it answers, so once all
-    /// asked nodes have answered, none of them sends it here again. A receiver that reports even later is counted in
-    /// the next round.
+    /// asked nodes have answered, none of them sends it here again.
+    ///
+    /// An answer does not say whether a more distant receiver will follow. The origin then asks again, so the oldest
+    /// question of the lowest round goes first.
     fn make_room(&mut self) -> bool {
         if self.questions.len() < QUESTIONS_MAX {
             return true;
         }
 
         let finished = self.questions.iter().filter(|(_, question)| question.is_finished());
-        let oldest = finished.min_by_key(|(_, question)| question.asked).map(|(key, _)| *key);
-        oldest.is_some_and(|key| self.questions.remove(&key).is_some())
+        let first = finished.min_by_key(|(_, question)| (question.inquiry.round, question.asked));
+        let Some((&key, _)) = first else { return false };
+
+        self.questions.remove(&key);
+        true
     }
 
     /// Asks which of the nodes that are alive now have received an own rumor.

@@ -179,7 +179,8 @@ fn rumor_with_a_lost_chunk_is_given_up() {
         node.receive(1, rumor(9, 4, 1));
 
         let sequence = 1 + u64::from(lost);
-        node.timer(Timer::Want, 1000);
+        node.receive(1, digest(9, 5));
+        assert!(node.timer(Timer::Want, 50).contains(&send(1, want(9, sequence, sequence))));
         node.receive(1, forgotten(9, sequence, sequence));
         node.timer(Timer::Want, 0);
 

@@ -120,6 +120,26 @@ fn oldest_finished_question_makes_room() {
 }
 
 #[test]
+fn repeated_question_makes_room_last() {
+    let mut node = with_full_table();
+    node.receive(1, rumor(9, 1, 1));
+    node.receive(1, question(9, 2, 1));
+    node.receive(2, answer(9, 2, 2, &[2]));
+
+    node.receive(1, rumor(9, 2, 1));
+    confirm(&mut node, 2);
+    assert!(takes_question(&mut node, 2000));
+
+    // This question is younger than the repeated one, and still makes room first.
+    node.receive(1, rumor(9, 2000, 1));
+    confirm(&mut node, 2000);
+    assert!(takes_question(&mut node, 2001));
+
+    let late_report = node.receive(2, answer(9, 2, 2, &[3]));
+    assert_eq!(late_report, [send(1, answer(9, 2, 1, &[3]))]);
+}
+
+#[test]
 fn open_question_keeps_its_place() {
     let mut node = with_full_table();
 
