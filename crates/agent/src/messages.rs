@@ -17,7 +17,10 @@ use crate::{group::GroupState, message_log::MessageLog, payloads::Payloads};
 use bytes::Bytes;
 use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
-use roundelay::{MessageId, Name, Node, PublishError, Publisher, Reach, Rumors, SendError, Topic};
+use roundelay::{
+    MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
+    core::gossip,
+};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{invalid, random_id, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
@@ -227,7 +230,11 @@ impl Messages {
                 before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
                 tracking.reach()
             }
-            None => self.initial_reach().await.ok_or_else(|| unknown(PublishError::Stopped))?,
+            None => {
+                let gossip = self.node.brief_status().await.gossip;
+                let gossip = gossip.ok_or_else(|| unknown(PublishError::Stopped))?;
+                unconfirmed_reach(&gossip, |id| self.node.name_of(id))
+            }
         };
 
         Ok(v1::Reach {
@@ -236,17 +243,6 @@ impl Messages {
             lacking: reach.lacking as u64,
             missing: reach.missing,
         })
-    }
-
-    /// Returns the reach of a rumor that no other node has confirmed, or None if the node has stopped.
-    async fn initial_reach(&self) -> Option<Reach> {
-        let gossip = self.node.brief_status().await.gossip?;
-        let names = gossip.group.iter().map(|member| &member.name);
-        let mut missing: Vec<String> =
-            names.filter(|name| *name != self.node.name()).map(Name::to_string).collect();
-        missing.sort();
-
-        Some(Reach { heard: 1, lacking: gossip.members.saturating_sub(1), missing })
     }
 
     /// Waits until this agent knows all members of its group, and all nodes that they know.
@@ -280,6 +276,16 @@ fn failures<E>(results: &[Result<u64, E>]) -> u64 {
     results.iter().filter(|result| result.is_err()).count() as u64
 }
 
+/// Returns the reach of a rumor that no other node has confirmed. Of the missing nodes, it names the neighbors.
+fn unconfirmed_reach(gossip: &gossip::Status, name_of: impl Fn(NodeId) -> String) -> Reach {
+    let mut missing: Vec<String> = gossip.neighbors.iter().map(|(id, _)| name_of(*id)).collect();
+    missing.sort();
+
+    // A node with fixed neighbors knows no members.
+    let lacking = gossip.members.saturating_sub(1).max(missing.len());
+    Reach { heard: 1, lacking, missing }
+}
+
 /// Waits for `future` until the deadline, if there is one.
 async fn before<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
     match deadline {
@@ -309,5 +315,22 @@ fn send_error(error: SendError) -> Status {
         SendError::WindowFull => refused(Code::ResourceExhausted, error),
         SendError::NoOrder => refused(Code::FailedPrecondition, error),
         SendError::Leaving => unavailable("the agent is leaving the group, or only observes it"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unconfirmed_rumor_lacks_all_other_nodes() {
+        let neighbors = vec![(NodeId::from_raw(1), true), (NodeId::from_raw(2), false)];
+        let lacking = |members| {
+            let status = gossip::Status { members, neighbors: neighbors.clone(), ..<_>::default() };
+            unconfirmed_reach(&status, |id| id.to_string()).lacking
+        };
+
+        assert_eq!(lacking(50), 49);
+        assert_eq!(lacking(0), 2, "with fixed neighbors");
     }
 }
