@@ -59,6 +59,11 @@ pub(crate) fn programs_without_witnesses() -> Vec<String> {
     required(&WITHOUT_WITNESSES)
 }
 
+/// The programs of 0.1.0 to 0.1.5, which lack `leave --keep-vote`. Their tests have `older_release` in their names, too.
+pub(crate) fn programs_without_kept_votes() -> Vec<String> {
+    required(&[&WITHOUT_WITNESSES[..], &["0ab87a9a"]].concat())
+}
+
 fn programs_except(too_old: &[&str]) -> Vec<String> {
     let before = env::var("BEFORE").ok().filter(|chosen| !chosen.trim().is_empty());
     let before = before.unwrap_or_else(|| commits().pop().unwrap());

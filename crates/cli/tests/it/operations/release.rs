@@ -11,7 +11,7 @@ use crate::{
         calls::{connect, v1},
         end_all, wait_until,
     },
-    released::programs,
+    released::{programs, programs_without_kept_votes},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -168,8 +168,9 @@ fn share_gossip(released: &str) {
 }
 
 #[test]
-fn agent_that_cannot_keep_its_vote_is_not_retired() {
-    for released in programs() {
+#[ignore = "needs the programs of 0.1.0 to 0.1.5 (make ci-full)"]
+fn older_release_that_cannot_keep_its_vote_is_not_retired() {
+    for released in programs_without_kept_votes() {
         let mut group = Group { program: released.into(), ..Group::new(1) };
         group.join(0, "--data-dir $NAME");
 
