@@ -21,7 +21,7 @@ pub use crate::text::{
 };
 pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_problem, run_result};
 pub use columns::{Columns, align};
-pub use human::NO_MAJORITY;
+pub use human::{NO_MAJORITY, ONLY_IF_LOST};
 pub use lines::Lines;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};
 pub use stdout::{Stdout, has_failed, note_failure, print, try_print};

@@ -454,7 +454,7 @@ fn every_force_line_names_the_silent_witness() {
         assert!(fleet.has_printed(1, "stops it unless its witness n2 can vote"));
         fleet.discard(0);
         fleet.wait(secs(10));
-        assert!(fleet.has_printed(1, "Start n0 or n2, or check the network. Only if"));
+        assert!(fleet.has_printed(1, "Start n0 and n2 (one may be enough), or check"));
         assert!(fleet.has_printed(1, "`roundelay force --dead n0,n2`"));
 
         // A restarted member has no view, and explains its wait in another way.
@@ -465,7 +465,7 @@ fn every_force_line_names_the_silent_witness() {
                 fleet.wait(secs(10));
             }
             let advice = fleet.doctor(1).unwrap().remove(0);
-            assert!(advice.contains("Start n0 or n2. Only if"), "{advice}");
+            assert!(advice.contains("Start n0 and n2 (one may be enough). Only if"), "{advice}");
             assert!(advice.ends_with("roundelay force --dead n0,n2"), "{advice}");
 
             let status = fleet.run(1, async {
@@ -475,7 +475,7 @@ fn every_force_line_names_the_silent_witness() {
                     .await
                     .map_err(anyhow::Error::from)
             });
-            assert_eq!(needed(status.unwrap().get_ref()), Some("n0 or n2"));
+            assert_eq!(needed(status.unwrap().get_ref()), Some("n0 and n2 (one may be enough)"));
         }
 
         let (at, request) = fleet.advised_force(1).unwrap();

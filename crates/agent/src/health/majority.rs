@@ -13,7 +13,7 @@ use roundelay_client::{
     },
     description::{Description, observed},
 };
-use roundelay_program::output::{DrainLine, first_names, shell_word};
+use roundelay_program::output::{DrainLine, ONLY_IF_LOST, first_names, shell_word};
 
 const NO_MAJORITY: &str = "cannot reach a majority of the group";
 pub(super) const CHECK_THIS_MACHINE: &str = "Check the network and the firewall of this machine first, and run `roundelay doctor` on another one";
@@ -298,14 +298,10 @@ impl Evidence<'_> {
     fn recovery(&self, dead: &[&str]) -> String {
         match self.force(dead) {
             Some(command) if self.has_only_former_data(dead) => {
-                format!(
-                    "{FORMER_MEMBER}. Only if the last members are switched off for good: {command}"
-                )
+                format!("{FORMER_MEMBER}. {ONLY_IF_LOST}: {command}")
             }
-            Some(command) => format!("Only if they are switched off for good: {command}"),
-            None => {
-                format!("Only if they are all switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}")
-            }
+            Some(command) => format!("{ONLY_IF_LOST}: {command}"),
+            None => format!("{ONLY_IF_LOST}, {NOT_CUT_OFF}: {NEW_GROUP}"),
         }
     }
 

@@ -4,9 +4,6 @@
 use super::v1::{self, member::State};
 use crate::text::first_names;
 
-/// A longer list of machines is not joined with "or" or "and".
-const JOINED_MAX: usize = 3;
-
 /// The machines that vote on the end of a view.
 #[derive(Clone, Debug, Default)]
 pub struct Voters<'a> {
@@ -30,7 +27,7 @@ pub struct Standing {
     pub tie_breaker: Option<String>,
     /// Which further failures the group survives.
     pub tolerance: String,
-    /// The machines that would restore a majority, if too few answer.
+    /// The machines to start, if too few answer.
     pub needs: Option<String>,
 }
 
@@ -118,6 +115,8 @@ fn tolerance(voters: &Voters<'_>, tie_breaker: Option<&str>) -> String {
     }
 }
 
+/// Names all absent voters. The votes do not show which of them are enough: the group may have gone on without some of
+/// them, or one may have the only copy of some data (V5).
 fn needs(voters: &Voters<'_>, absent: &[&str], tie_breaker: Option<&str>) -> Option<String> {
     let count = voters.members.len() + usize::from(voters.witness.is_some());
     let fails = voters.witness.is_some_and(|it| voters.witness_fails && !absent.contains(&it));
@@ -127,27 +126,18 @@ fn needs(voters: &Voters<'_>, absent: &[&str], tie_breaker: Option<&str>) -> Opt
     let absent_first = tie_breaker.filter(|first| absent.contains(first));
     let may_win_tie = tie_breaker.map_or(2 * running == count, |_| absent_first.is_none());
     let lacking = majority_of(count).saturating_sub(running + usize::from(may_win_tie));
-    if lacking == 0 || absent.is_empty() {
+    if lacking == 0 {
         return None;
     }
 
-    let others: Vec<&str> = absent.iter().copied().filter(|it| Some(*it) != absent_first).collect();
-    Some(match absent_first {
-        Some(first) if others.len() < lacking => format!("{first}, which decides a tie"),
-        Some(first) if lacking == 2 => {
-            format!("{first}, which decides a tie, or {}", some_of(lacking, &others))
-        }
-        _ => some_of(lacking, absent),
+    Some(match absent {
+        [] => return None,
+        [only] if absent_first.is_some() => format!("{only}, which decides a tie"),
+        [only] => (*only).into(),
+        [one, other] if fails => format!("{one} and {other}"),
+        [one, other] => format!("{one} and {other} (one may be enough)"),
+        _ => format!("{} (fewer may be enough)", first_names(absent)),
     })
-}
-
-/// Words a choice of `count` machines.
-fn some_of(count: usize, names: &[&str]) -> String {
-    match (count, names.len()) {
-        (1, ..=JOINED_MAX) => names.join(" or "),
-        (_, all @ ..=JOINED_MAX) if count >= all => names.join(" and "),
-        _ => format!("{count} of {}", first_names(names)),
-    }
 }
 
 #[cfg(test)]
@@ -186,20 +176,19 @@ mod tests {
     }
 
     #[test]
-    fn machines_that_restore_a_majority_are_named() {
+    fn all_absent_voters_are_named() {
         for (members, witness, absent, expected) in [
             ("a", "", "a", "a"),
             ("ab", "", "a", "a, which decides a tie"),
-            ("ab", "", "ab", "a, which decides a tie"),
-            ("ac", "b", "cb", "b or c"),
-            ("ab", "c", "ab", "a or b"),
-            ("ab", "c", "abc", "2 of a, b, c"),
-            ("abc", "", "bc", "b or c"),
-            ("abcd", "", "ab", "a or b"),
-            ("abcd", "", "bcd", "b or c or d"),
-            ("abcd", "", "abc", "a, which decides a tie, or b and c"),
-            ("abcdefg", "", "abcd", "1 of a, b, c, d"),
-            ("abcdefg", "", "abcde", "2 of a, b, c, d, e"),
+            ("ab", "", "ab", "a and b (one may be enough)"),
+            ("ac", "b", "cb", "b and c (one may be enough)"),
+            ("ab", "c", "ab", "a and b (one may be enough)"),
+            ("ab", "c", "abc", "a, b, c (fewer may be enough)"),
+            ("abc", "", "bc", "b and c (one may be enough)"),
+            ("abcd", "", "ab", "a and b (one may be enough)"),
+            ("abcd", "", "bcd", "b, c, d (fewer may be enough)"),
+            ("abcd", "", "abc", "a, b, c (fewer may be enough)"),
+            ("abcdefg", "", "abcde", "a, b, c, d, e (fewer may be enough)"),
         ] {
             let needs = standing(&voters(members, witness, absent)).needs;
             assert_eq!(needs.as_deref(), Some(expected), "{members} without {absent}");
@@ -215,6 +204,12 @@ mod tests {
     }
 
     #[test]
+    fn both_members_are_needed_if_their_witness_cannot_vote() {
+        let standing = standing(&Voters { witness_fails: true, ..voters("bc", "a", "bc") });
+        assert_eq!(standing.needs.as_deref(), Some("b and c"));
+    }
+
+    #[test]
     fn only_an_even_view_without_a_witness_has_a_tie() {
         let tie_breaker = |members, witness| standing(&voters(members, witness, "")).tie_breaker;
 
@@ -225,7 +220,7 @@ mod tests {
     #[test]
     fn half_is_not_called_a_minority_while_the_first_member_is_unknown() {
         let needs = |absent| standing(&Voters { first: None, ..voters("abcd", "", absent) }).needs;
-        assert_eq!([needs("ab"), needs("abc")], [None, Some("2 of a, b, c".into())]);
+        assert!(needs("ab").is_none() && needs("abc").is_some());
     }
 
     #[test]
@@ -236,6 +231,6 @@ mod tests {
 
         let standing = standing(&voters);
         assert_eq!(standing.absent.len(), MEMBERS_MAX - 1);
-        assert!(standing.needs.unwrap().ends_with("and 55 more"));
+        assert!(standing.needs.unwrap().ends_with("and 55 more (fewer may be enough)"));
     }
 }

@@ -11,6 +11,10 @@ use crate::{
 
 /// Says that the group has no quorum.
 pub const NO_MAJORITY: &str = "no majority is reachable, so locks and ordered messages wait";
+/// The condition for giving up the absent members. Any machine that still starts may restore the majority, or have
+/// newer data.
+pub const ONLY_IF_LOST: &str =
+    "Only if you have started every machine that you can, and the rest are switched off for good";
 
 impl Printable for Report {
     fn describe(&self) -> String {
@@ -139,9 +143,8 @@ fn quorum(state: QuorumState, unheard: &[String], needs: Option<&str>, force: &s
     }
 
     let start = needs.map_or(missing, escape);
-    let condition = "Only if they are switched off for good, or ran without --data-dir";
     format!(
-        "{what}. Start {start}, or check the network. {condition}: `{force} {}`",
+        "{what}. Start {start}, or check the network. {ONLY_IF_LOST}, or ran without --data-dir: `{force} {}`",
         escape(&unheard.join(","))
     )
 }
@@ -165,12 +168,12 @@ mod tests {
         assert_eq!(waiting.describe(), "waiting for p3 (127.0.0.1:7003)…");
 
         let unheard = vec!["p2".into(), "p3".into()];
-        let needs = Some("p2 or p3".into());
+        let needs = Some("p2 and p3".into());
         let quorum = Report::Quorum { state: QuorumState::Lost, unheard, needs, force: "/force" };
         assert!(quorum.describe().starts_with("no majority without p2, p3, so "));
-        assert!(quorum.describe().contains("Start p2 or p3, or check the network. Only if"));
         assert!(quorum.describe().ends_with(
-            "Only if they are switched off for good, or ran without --data-dir: `/force p2,p3`"
+            "Start p2 and p3, or check the network. Only if you have started every machine that you can, and the \
+             rest are switched off for good, or ran without --data-dir: `/force p2,p3`"
         ));
     }
 

@@ -35,7 +35,7 @@ fn dead_members_are_shown() {
         browser.wait_text(&format!("{MACHINES} tr:first-child"), "web3\toffline\twitness");
 
         group.kill(&[1]);
-        browser.wait_text("h1", "No majority: start web2 or web3");
+        browser.wait_text("h1", "No majority: start web2 and web3 (one may be enough)");
         browser.wait_text(".diagnosis", "Only if");
         browser.wait_count(".tolerance[hidden]", 1);
     }

@@ -240,8 +240,9 @@ fn lease_and_lost_majority(page: &mut Page) {
     );
 
     group.kill(&[1, 2]);
-    page.browser
-        .wait_health("No majority: locks and ordered messages are waiting for web2 or web3");
+    page.browser.wait_health(
+        "No majority: locks and ordered messages are waiting for web2 and web3 (one may be enough)",
+    );
     let waiter = group.spawn(0, "lock other -- true");
     page.see("locks", "nobody gets it until the group has a majority again");
     page.matches_locks(&group, "other", &[], &["web1"]);

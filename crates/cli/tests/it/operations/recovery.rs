@@ -56,7 +56,7 @@ fn former_member_recovers_a_group_whose_last_member_is_lost() {
     group.kill(&[3]);
 
     start(&mut group, 0..3);
-    let remedy = "Only if the last members are switched off for good: roundelay force --dead web4";
+    let remedy = "and the rest are switched off for good: roundelay force --dead web4";
     (0..3).for_each(|index| assert!(wait_advice(&group, index, remedy).ends_with(remedy)));
     group.follow_doctor(0, "force").reports(0, "the data of web3, a former member");
 

@@ -132,7 +132,7 @@ fn every_agent_explains_a_lost_majority() {
         group.wait_output(
             index,
             "doctor",
-            "Start 2 of web1, web2, web3. Only if they are all switched off",
+            "Start web1, web2, web3 (fewer may be enough). Only if you have started every machine",
         );
         group.run(index, "members").prints(0, "no majority without web1, web2, web3");
         group.wait_report(index, "force --dead web2,web3", 1, "no running agent has the data");

@@ -31,9 +31,10 @@ fn either_member_may_fail_during_a_reboot() {
 
         group.kill(&[failed]);
         let name = Group::name(failed);
-        group.wait_output(survivor, "doctor", &format!("Start {name} or web3. Only if"));
+        let needs = format!("{name} and web3 (one may be enough)");
+        group.wait_output(survivor, "doctor", &format!("Start {needs}. Only if"));
         group.run(survivor, "members").prints(0, &format!("no majority without {name}, web3"));
-        group.run(survivor, "status").prints(0, &format!("a majority needs {name} or web3"));
+        group.run(survivor, "status").prints(0, &format!("a majority needs {needs}"));
 
         group.start_listed(2, FLAGS);
         group.wait_ok(survivor, "lock nightly -- true");
