@@ -180,7 +180,9 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         lines.push(NO_MAJORITY.into());
     }
     if !gone.is_empty() {
-        lines.push(format!("down: {}; the group continues without them", describe_missing(&gone)));
+        let works = status.quorum && !status.changing;
+        let effect = if works { "; the group continues without them" } else { "" };
+        lines.push(format!("down: {}{effect}", describe_missing(&gone)));
     }
     lines.extend(status.standing.as_deref().map(escape));
 
@@ -188,14 +190,18 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
-    // A majority may not need all of them.
-    if !waiting_for.is_empty() && status.standing.is_none() {
-        lines.push(format!(
-            "the group starts once these have joined: {}",
-            escape(&first_names(waiting_for))
-        ));
+    if view.is_none() && status.standing.is_none() {
+        lines.push(describe_awaited(waiting_for));
     }
     lines.join("\n")
+}
+
+/// Says whom an agent without a group waits for, as far as its status shows that.
+fn describe_awaited(names: &[String]) -> String {
+    if names.is_empty() {
+        return "if this lasts, run `roundelay doctor`".into();
+    }
+    format!("the group starts once these have joined: {}", escape(&first_names(names)))
 }
 
 fn describe_missing(missing: &[&MissingLine]) -> String {
@@ -204,4 +210,39 @@ fn describe_missing(missing: &[&MissingLine]) -> String {
         escape(name) + &silent.unwrap_or_default()
     };
     missing.iter().map(describe).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn describe(status: v1::StatusResponse) -> String {
+        agent_status(&status.into())
+    }
+
+    #[test]
+    fn only_a_working_group_is_said_to_continue() {
+        for (quorum, changing, line) in [
+            (true, false, "down: web3; the group continues without them"),
+            (true, true, "down: web3"),
+            (false, false, "down: web3"),
+        ] {
+            let missing = vec![v1::MissingMember { name: "web3".into(), ..<_>::default() }];
+            let status =
+                v1::StatusResponse { view: 4, quorum, changing, missing, ..<_>::default() };
+            assert_eq!(describe(status).lines().last(), Some(line));
+        }
+    }
+
+    #[test]
+    fn agent_without_a_group_names_machines_or_points_to_doctor() {
+        let majority = Some(v1::Majority { needs: "web2".into(), ..<_>::default() });
+        let restarted = v1::StatusResponse { majority, ..<_>::default() };
+        assert!(describe(restarted).ends_with("a majority needs web2"));
+
+        let new = v1::StatusResponse { waiting_for: vec!["web3".into()], ..<_>::default() };
+        assert!(describe(new).ends_with("have joined: web3"));
+
+        assert!(describe(<_>::default()).ends_with("run `roundelay doctor`"));
+    }
 }
