@@ -277,6 +277,11 @@ fn entry<'a>(
         None if is_url(host) && !Address::has_port(place) => {
             return Err(wrong_host(format!("{host:?} has no port; write {example} {place}:7001")));
         }
+        // A name with a domain is the host, and not the name of a node on this machine.
+        None if example.contains('.') && parse_port(host).is_ok() => {
+            let reason = format!("{host:?} is a port without an address; write {example}:{host}");
+            return Err(wrong_host(reason));
+        }
         None => Address::parse(place).map_err(wrong_host)?,
         Some(word) if Address::has_port(place) => {
             return Err(Mistake::new(word, format!("{host:?} already has a port")));
@@ -471,6 +476,8 @@ mod tests {
             ("Ana Silva 127.0.0.1 7001", 1, 1, "write Ana-Silva 127.0.0.1 7001"),
             ("p2 h\n  \"Ana Silva\";h:1", 2, 4, "write Ana-Silva h:1"),
             ("p1 http://h", 1, 4, "has no port; write p1 h:7001"),
+            ("name.example,6729", 1, 14, "write name.example:6729"),
+            ("p1 6729", 1, 4, "write 127.0.0.1:6729"),
             ("p1 h port", 1, 6, "not a port"),
             ("ana ana.local laptop\nbob bob.local 7002", 1, 15, "\"laptop\" is not a port"),
             ("Machines of our class\np1 h 1", 1, 13, "put # before a title"),
