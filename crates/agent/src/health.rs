@@ -29,6 +29,7 @@ pub use doctor::{Doctor, diagnose};
 pub use evidence::Facts;
 pub(crate) use evidence::last_voters;
 pub use fleet::MEMBERS_ADVISED_MAX;
+pub(crate) use inspector::Depth;
 pub use inspector::Inspector;
 pub(crate) use locks::ignored_lease;
 pub use locks::short_ttl;

@@ -35,9 +35,9 @@ pub(crate) struct Probe {
     pub(crate) drains: bool,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
-    /// Whether one side refuses the credentials of the other. Only `doctor` tries that.
+    /// Whether one side refuses the credentials of the other. Only the checks of health try that.
     pub(crate) has_other_key: bool,
-    /// The state of its disk and its files, if `doctor` has asked for it.
+    /// Its fitness, if the agent has asked for it. Only `doctor` also gets the state of its disk and its files.
     pub(crate) examined: Option<Result<v1::ExamineResponse, String>>,
 }
 

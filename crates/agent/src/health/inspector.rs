@@ -1,4 +1,4 @@
-//! Asks another member to test its key and its disk.
+//! Asks another member about its key, its fitness and its disk.
 
 use super::probe::{PROBE_TIMEOUT, Probe, probe};
 use roundelay::Credentials;
@@ -17,8 +17,18 @@ const EXAMINE_TIMEOUT: Duration = Duration::from_secs(9);
 #[derive(Debug)]
 pub struct Inspector {
     pub(crate) credentials: Option<Credentials>,
-    /// Whether they test their disks and read their files.
-    pub(crate) is_thorough: bool,
+    pub(crate) depth: Depth,
+}
+
+/// How much an agent finds out about the other members. Each depth includes the ones before it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Depth {
+    /// Whether they accept its key.
+    Keys,
+    /// Whether their status says that they are unfit to vote.
+    Fitness,
+    /// They test their disks and read their files.
+    Disks,
 }
 
 /// The reason why a member has not been examined.
@@ -46,12 +56,23 @@ impl Inspector {
             // A connection that breaks by chance looks like a refusal, but only once.
             connected = within(PROBE_TIMEOUT, self.connect(address)).await;
         }
-        if !self.is_thorough && !matches!(connected, Err(Obstacle::Credentials)) {
-            return;
-        }
 
-        let examine = async { Ok(connected?.examine(v1::ExamineRequest {}).await?.into_inner()) };
-        match within(EXAMINE_TIMEOUT, examine).await {
+        let examined = match (connected, self.depth) {
+            (Ok((mut calls, _)), Depth::Disks) => {
+                let examine =
+                    async { Ok(calls.examine(v1::ExamineRequest {}).await?.into_inner()) };
+                within(EXAMINE_TIMEOUT, examine).await
+            }
+            (Ok((_, status)), Depth::Fitness) => {
+                Ok(v1::ExamineResponse { unfit: status.unfit, ..<_>::default() })
+            }
+            (Err(obstacle), Depth::Disks) | (Err(obstacle @ Obstacle::Credentials), _) => {
+                Err(obstacle)
+            }
+            (Ok(_), Depth::Keys) | (Err(_), _) => return,
+        };
+
+        match examined {
             Ok(examined) => answer.examined = Some(Ok(examined)),
             Err(Obstacle::NotOffered) => {}
             Err(Obstacle::Credentials) => {
@@ -63,7 +84,7 @@ impl Inspector {
         }
     }
 
-    async fn connect(&self, address: &str) -> Result<Client, Obstacle> {
+    async fn connect(&self, address: &str) -> Result<(Client, v1::StatusResponse), Obstacle> {
         let has_key = self.credentials.is_some();
         let target =
             MemberTarget { address: address.into(), credentials: self.credentials.clone() };
@@ -76,7 +97,7 @@ impl Inspector {
 
         // With TLS 1.3, a member that does not trust this agent disconnects only after the handshake.
         match calls.status(v1::StatusRequest { local: true }).await {
-            Ok(_) => Ok(calls),
+            Ok(status) => Ok((calls, status.into_inner())),
             Err(status) if has_key && matches!(Failure::of(&status), Failure::Disconnected) => {
                 Err(Obstacle::Credentials)
             }

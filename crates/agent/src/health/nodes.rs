@@ -160,10 +160,13 @@ fn reachability(
     let reachable = |rest: &str| observed_at(address, |at| format!("reachable at {at}{rest}"));
     let responds_but =
         |fault: &str| observed_at(address, |at| format!("responds at {at}, but {fault}"));
+    let outside = || {
+        responds_but("is not in the group")
+            .with_hint("`roundelay doctor` on that machine shows why")
+    };
 
     let found = match (probe.as_ref().map_err(Failure::text), evidence.refusal(name)) {
-        (Ok(_), None) if is_gone => Err(responds_but("is not in the group")
-            .with_hint("`roundelay doctor` on that machine shows why")),
+        (Ok(_), None) if is_gone => Err(outside()),
         (Err(why), refusal) if is_gone => {
             let why = refusal.unwrap_or(why);
             let effect = if status.quorum { "works without it" } else { "has removed it" };
@@ -205,7 +208,7 @@ fn reachability(
         }
         // The first finding says why there is no group.
         (Ok(_), _) if status.view == 0 => Ok(reachable(", and not a member either")),
-        (Ok(_), _) if !member.member => Err(responds_but("is not in the group")),
+        (Ok(_), _) if !member.member => Err(outside()),
         (Ok(probe), _) => {
             let ms = probe.took.as_secs_f64() * 1000.0;
             Ok(reachable(&format!(" in {ms:.1} ms, and can reach {from}")))

@@ -473,7 +473,12 @@ impl v1::agent_server::Agent for Service {
 
     async fn diagnose(&self, request: Request<v1::DiagnoseRequest>) -> Reply<v1::Diagnosis> {
         let v1::DiagnoseRequest { brief, recent } = request.into_inner();
+
+        // A test of the disks costs each member a sync, which is too much for callers that poll.
+        let depth = if recent { health::Depth::Fitness } else { health::Depth::Disks };
+        let inspector = Some(self.inspector(depth));
         let facts = Box::pin(self.clone().facts());
+        let facts = async { health::Facts { inspector, ..facts.await } };
 
         Ok(Response::new(if recent {
             self.calls
@@ -481,9 +486,7 @@ impl v1::agent_server::Agent for Service {
                 .recent(&self.calls.status.agent().await, async { Some(facts.await) })
                 .await
         } else {
-            // This costs each member a handshake and a sync, which is too much for callers that poll.
-            let inspector = Some(self.inspector(true));
-            health::diagnose(&health::Facts { inspector, ..facts.await }, brief).await
+            health::diagnose(&facts.await, brief).await
         }))
     }
 

@@ -1,7 +1,7 @@
 //! Collects the facts that the checks of `health` start from.
 
 use super::Service;
-use crate::health::{Facts, Inspector, causes::explain_job, last_voters, subscribers};
+use crate::health::{Depth, Facts, Inspector, causes::explain_job, last_voters, subscribers};
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
@@ -45,8 +45,8 @@ impl Service {
 
     /// Only members check the whole group, so that the cost of all scrapes together grows linearly with the fleet.
     pub(crate) async fn facts_for_metrics(self) -> Facts {
-        // Each member reports its own disk.
-        let inspector = Some(self.inspector(false));
+        // Each member reports its own disk and fitness.
+        let inspector = Some(self.inspector(Depth::Keys));
         if self.calls.node.view().is_some() {
             return Facts { inspector, ..self.facts().await };
         }
@@ -59,8 +59,8 @@ impl Service {
         Facts { sample, machines, inspector, ..facts }
     }
 
-    pub(super) fn inspector(&self, is_thorough: bool) -> Inspector {
-        Inspector { credentials: self.calls.node.credentials(), is_thorough }
+    pub(super) fn inspector(&self, depth: Depth) -> Inspector {
+        Inspector { credentials: self.calls.node.credentials(), depth }
     }
 
     /// Reads only the facts about this machine, whose cost does not grow with the fleet.
