@@ -1,7 +1,12 @@
 //! Runs the checks, and keeps their findings for callers that ask again and again.
 
 use super::{
-    checks::check_all, evidence::Facts, finding::Check, metric::Counts, nodes::probe_all,
+    checks::check_all,
+    evidence::Facts,
+    finding::{Check, LINES_MAX},
+    fitness::slow_members,
+    metric::Counts,
+    nodes::probe_all,
     summary::summarize,
 };
 use roundelay_client::{
@@ -23,7 +28,12 @@ const PATIENCE: Duration = Duration::from_millis(300);
 
 /// Runs all checks now.
 pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
-    let findings = check_all(facts, &probe_all(facts).await, is_brief);
+    let probes = probe_all(facts).await;
+    let mut findings = check_all(facts, &probes, is_brief);
+
+    // This warning rests on one measurement. In the background rounds, it would make screens and metrics flicker.
+    let slow = slow_members(&facts.list.members, &probes);
+    findings.extend(Check::Fitness.warns(&slow, is_brief.then_some(LINES_MAX)));
 
     let (severity, summary) = summarize(&facts.status, count_members(facts), Some(&findings));
     Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false }

@@ -43,7 +43,7 @@ pub(super) enum Check {
     Network,
     /// A subscriber of this machine that skips messages or is behind.
     Subscriber,
-    /// A machine that stalls, or that has yet to return after it was unfit to vote.
+    /// A machine that stalls or answers slowly, or that has yet to return after it was unfit to vote.
     Fitness,
 }
 
