@@ -2,19 +2,50 @@
 
 use super::{before_start, on_fleet, under_load};
 use crate::{
-    fleet::{Fleet, List, Setup},
+    fleet::{Fleet, List, Setup, calls},
     judge::Excuse,
-    secs,
+    manual::REPLACEMENT,
+    millis, secs,
     trial::Trial,
 };
-use roundelay::{Credentials, file};
-use roundelay_client::api::v1::ForceRequest;
+use roundelay::{Credentials, file, host::net::TcpStream};
+use roundelay_client::api::v1::{DiagnoseRequest, Finding, ForceRequest, Severity};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+const DOCTOR: DiagnoseRequest = DiagnoseRequest { brief: true, recent: false };
+/// The request of `top` and the dashboard.
+const SCREEN: DiagnoseRequest = DiagnoseRequest { brief: true, recent: true };
 
 fn without(names: [&str; 2]) -> ForceRequest {
     ForceRequest { dead: names.map(String::from).into(), ..<_>::default() }
 }
 
+/// Returns the problems and warnings that the local agent finds.
+async fn trouble(request: DiagnoseRequest) -> Vec<Finding> {
+    let diagnosis = calls().await.unwrap().diagnose(request).await.unwrap();
+
+    let mut findings = diagnosis.into_inner().findings;
+    findings.retain(|finding| finding.severity() > Severity::Good);
+    findings
+}
+
+async fn metrics() -> String {
+    let mut stream = TcpStream::connect("127.0.0.1:7464").await.unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await.unwrap();
+
+    let mut metrics = String::new();
+    stream.read_to_string(&mut metrics).await.unwrap();
+    metrics
+}
+
 impl Fleet {
+    /// Asks n0 twice, because the first call only begins a round of checks in the background.
+    fn after_a_round<T: 'static, F: Future<Output = T> + 'static>(&mut self, ask: fn() -> F) -> T {
+        self.run(0, ask());
+        self.wait(secs(6));
+        self.run(0, ask())
+    }
+
     fn follow_doctor(&mut self, asked: usize) {
         let (at, request) = self.advised_force(asked).expect("`doctor` prints a command");
         assert!(!request.anyway);
@@ -48,6 +79,23 @@ fn advice_works_if_the_last_member_returns_without_its_disk() {
             fleet.follow_doctor(is_referred.into());
         });
     }
+}
+
+/// n1 would give n0 a majority of its last view, but only n2 has the newest data.
+#[test]
+fn advice_names_all_machines_after_they_have_stopped_in_turn() {
+    on_fleet(Setup::of(3), |fleet| {
+        (0..3).for_each(|at| fleet.stop(&[at]));
+        fleet.start(0);
+        fleet.wait(secs(10));
+
+        let advice = fleet.doctor(0).unwrap().remove(0);
+        assert!(advice.contains("Start n1 and n2 (one may be enough). "), "{advice}");
+        assert!(advice.contains("Only if you have started every machine that you can"), "{advice}");
+
+        (1..3).for_each(|at| fleet.start(at));
+        fleet.lock(0, "continued");
+    });
 }
 
 /// The port of a killed agent is closed, while a machine without power is silent. Each has its own finding.
@@ -119,6 +167,70 @@ fn member_with_a_hanging_disk_is_named() {
         fleet.slow_down_disk(2, secs(20));
 
         assert!(fleet.doctor(0).unwrap().concat().contains("disk: on n2: "));
+    });
+}
+
+#[test]
+fn screens_say_why_a_machine_is_unfit() {
+    let slow_down: fn(&mut Fleet, usize) = |fleet, at| fleet.slow_down_disk(at, secs(6));
+
+    for (impair, cause) in
+        [(slow_down, "a small write takes more"), (Fleet::starve, "the agent stalls")]
+    {
+        on_fleet(Setup::of(3), |fleet| {
+            impair(fleet, 2);
+            fleet.time_job(0);
+            fleet.wait(REPLACEMENT);
+
+            let shown = fleet.after_a_round(|| trouble(SCREEN));
+            let of_unfit: Vec<_> = shown.iter().filter(|it| it.of == "n2").collect();
+            assert_eq!(of_unfit.len(), 1, "{shown:?}");
+            assert!(of_unfit[0].headline.starts_with(&format!("on n2: {cause}")), "{shown:?}");
+
+            // The unfit machine counts its own cause, so that one fault raises that alert only once.
+            let metrics = fleet.after_a_round(metrics);
+            for check in ["disk", "fitness"] {
+                let count = format!(r#"findings{{check="{check}",severity="problem"}} 0"#);
+                assert!(metrics.contains(&count), "{metrics}");
+            }
+        });
+    }
+}
+
+#[test]
+fn only_doctor_warns_of_a_member_that_answers_slowly() {
+    on_fleet(Setup::of(3), |fleet| {
+        let mut ask_during_stall = |request, stall| {
+            fleet.wait(secs(15));
+            fleet.freeze(2);
+            let asked = fleet.spawn(0, trouble(request));
+            fleet.stall(2, stall);
+            fleet.join(asked)
+        };
+
+        assert_eq!(ask_during_stall(DOCTOR, millis(600)), []);
+
+        let found = ask_during_stall(DOCTOR, secs(1));
+        let [warning] = &found[..] else { panic!("{found:?}") };
+        assert_eq!((&*warning.check, &*warning.of), ("fitness", "n2"));
+        assert_eq!(warning.severity(), Severity::Warning);
+        assert!(warning.text.contains("jobs and ordered messages wait for it"), "{warning:?}");
+
+        ask_during_stall(SCREEN, secs(1));
+        assert_eq!(fleet.run(0, trouble(SCREEN)), []);
+    });
+}
+
+#[test]
+fn no_member_is_blamed_if_all_answer_slowly() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.wait(secs(5));
+        (1..3).for_each(|at| fleet.freeze(at));
+        let asked = fleet.spawn(0, trouble(DOCTOR));
+        fleet.wait(secs(1));
+        fleet.heal();
+
+        assert_eq!(fleet.join(asked), []);
     });
 }
 
