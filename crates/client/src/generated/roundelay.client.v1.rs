@@ -964,7 +964,7 @@ pub struct Majority {
     /// Which further failures the group survives, such as "1 of its 3 members may still fail". Empty without a majority.
     #[prost(string, tag = "1")]
     pub tolerance: ::prost::alloc::string::String,
-    /// The machines that would restore a majority, such as "web2 or web3". Empty if enough of them are running.
+    /// The machines to start, such as "web2 and web3 (one may be enough)". Empty if enough machines are running.
     #[prost(string, tag = "2")]
     pub needs: ::prost::alloc::string::String,
 }
