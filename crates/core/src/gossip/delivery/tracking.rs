@@ -254,15 +254,16 @@ impl Tracking {
     /// A question is remembered so that it cannot circulate. But a node passes it on before it answers, so once all
     /// asked nodes have answered, none of them sends it here again.
     ///
-    /// An answer does not say whether a more distant receiver will follow. The origin then asks again, so the oldest
-    /// question of the lowest round goes first.
+    /// An answer does not say whether a more distant receiver will follow. An origin that waits for one asks again, so
+    /// repeated questions go last. Apart from that, the oldest one goes first.
     fn make_room(&mut self) -> bool {
         if self.questions.len() < QUESTIONS_MAX {
             return true;
         }
 
         let finished = self.questions.iter().filter(|(_, question)| question.is_finished());
-        let first = finished.min_by_key(|(_, question)| (question.inquiry.round, question.asked));
+        let first =
+            finished.min_by_key(|(_, question)| (question.inquiry.round > 1, question.asked));
         let Some((&key, _)) = first else { return false };
 
         self.questions.remove(&key);
