@@ -224,17 +224,16 @@ impl Messages {
         // The node follows only so many rumors at once. An error would make the client repeat the call, and each
         // repetition would publish another copy.
         let turn_until = until.map(|until| until.max(Instant::now() + TRACKING_PATIENCE));
-        let reach = match before(turn_until, self.node.spread(sequence)).await {
-            Some(tracking) => {
-                let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
-                before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
-                tracking.reach()
-            }
-            None => {
-                let gossip = self.node.brief_status().await.gossip;
-                let gossip = gossip.ok_or_else(|| unknown(PublishError::Stopped))?;
-                unconfirmed_reach(&gossip, |id| self.node.name_of(id))
-            }
+        let turn = before(turn_until, self.node.spread(sequence)).await;
+
+        let stopped = || unknown(PublishError::Stopped);
+        let reach = if let Some(tracking) = turn {
+            let mut tracking = tracking.ok_or_else(stopped)?;
+            before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
+            tracking.reach()
+        } else {
+            let gossip = self.node.brief_status().await.gossip.ok_or_else(stopped)?;
+            unconfirmed_reach(&gossip, |id| self.node.name_of(id))
         };
 
         Ok(v1::Reach {
