@@ -116,6 +116,23 @@ fn advice_after_force_warns_of_the_old_data() {
     }
 }
 
+/// The advice to start every machine must not bring back one that `force` has named.
+#[test]
+fn forced_group_without_a_majority_warns_of_the_old_data() {
+    on_fleet(Setup::of(3), |fleet| {
+        (1..3).for_each(|at| fleet.kill(at));
+        fleet.wait(secs(20));
+        fleet.follow_doctor(0);
+        fleet.erase(1);
+        fleet.start_all(&[1]);
+
+        fleet.kill(0);
+        fleet.wait(secs(20));
+        let advice = fleet.doctor(1).unwrap().remove(0);
+        assert!(advice.contains("every machine") && advice.contains("old data"), "{advice}");
+    });
+}
+
 #[test]
 fn open_port_needs_anyway_even_right_after_a_start() {
     on_fleet(Setup::of(3), |fleet| {

@@ -260,7 +260,8 @@ impl Evidence<'_> {
         // A majority that waits needs all of them (V5).
         let witness_fails = self.witness_as(&[Fate::Blank]).is_some();
         let needs = self.standing_without(&self.with_silent_witness(dead), witness_fails).needs;
-        format!("Start {}. {}", needs.unwrap_or(names), self.recovery(dead))
+        let start = self.advise_start(&format!("Start {}", needs.unwrap_or(names)));
+        format!("{start}. {}", self.recovery(dead))
     }
 
     /// Adds the witness to these members, if it shows no sign of life.
