@@ -13,7 +13,7 @@ use roundelay_client::{
     },
     description::{Description, observed},
 };
-use roundelay_program::output::{DrainLine, first_names, shell_word};
+use roundelay_program::output::{DrainLine, ONLY_IF_LOST, first_names, shell_word};
 
 const NO_MAJORITY: &str = "cannot reach a majority of the group";
 pub(super) const CHECK_THIS_MACHINE: &str = "Check the network and the firewall of this machine first, and run `roundelay doctor` on another one";
@@ -260,7 +260,8 @@ impl Evidence<'_> {
         // A majority that waits needs all of them (V5).
         let witness_fails = self.witness_as(&[Fate::Blank]).is_some();
         let needs = self.standing_without(&self.with_silent_witness(dead), witness_fails).needs;
-        format!("Start {}. {}", needs.unwrap_or(names), self.recovery(dead))
+        let start = self.advise_start(&format!("Start {}", needs.unwrap_or(names)));
+        format!("{start}. {}", self.recovery(dead))
     }
 
     /// Adds the witness to these members, if it shows no sign of life.
@@ -298,14 +299,10 @@ impl Evidence<'_> {
     fn recovery(&self, dead: &[&str]) -> String {
         match self.force(dead) {
             Some(command) if self.has_only_former_data(dead) => {
-                format!(
-                    "{FORMER_MEMBER}. Only if the last members are switched off for good: {command}"
-                )
+                format!("{FORMER_MEMBER}. {ONLY_IF_LOST}: {command}")
             }
-            Some(command) => format!("Only if they are switched off for good: {command}"),
-            None => {
-                format!("Only if they are all switched off for good, {NOT_CUT_OFF}: {NEW_GROUP}")
-            }
+            Some(command) => format!("{ONLY_IF_LOST}: {command}"),
+            None => format!("{ONLY_IF_LOST}, {NOT_CUT_OFF}: {NEW_GROUP}"),
         }
     }
 
