@@ -95,14 +95,15 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
         || !judge.time_cut_off(machine, *granted).is_zero()
 }
 
-/// Whether the first lease of an ordinary lock has run out, because its own agent or the member that has granted it stalls.
+/// Whether the first lease of an ordinary lock has run out, because its own agent, the member that has granted it, or the majority stalls.
 fn began_in_stall(judge: &Judge, holder: &Holder) -> bool {
     let Holder { machine, granted, is_on_member, .. } = holder;
-    let may_have_granted = |it: &String| !is_on_member && judge.was_member_since(it, *granted);
+    let needs_others = !is_on_member || !judge.time_cut_off(machine, *granted).is_zero();
+    let is_needed = |it: &String| needs_others && judge.was_member_since(it, *granted);
 
     holder.request.ttl.is_none()
         && trace::now() <= *granted + LEASE
-        && judge.starved_since(*granted).iter().any(|it| it == machine || may_have_granted(it))
+        && judge.starved_since(*granted).iter().any(|it| it == machine || is_needed(it))
 }
 
 /// Whether the agent was asked to stop while an ordinary lock still waited for a starved member, to become a hold.

@@ -155,6 +155,12 @@ fn stop_beside_a_starved_member_excuses_only_new_holders() {
 }
 
 #[test]
+fn starved_majority_excuses_a_new_holder() {
+    let starved = ["n1", "n2"].map(|machine| (machine, Fact::Impaired(Impairment::Starved)));
+    loss_after(&starved, &[], true).expect_excuses(&[Excuse::NotYetAHold]);
+}
+
+#[test]
 fn stalls_alone_excuse_no_loss_of_a_hold() {
     let locks = locks();
     let holder = locks.on_grant("n0", WRITER, 1, None);
