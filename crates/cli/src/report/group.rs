@@ -173,7 +173,9 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
             (false, _) if status.role == Role::Observer => {
                 "locks and ordered messages wait for a member with a majority. If this lasts, run `roundelay doctor`"
             }
-            (false, _) => "there is no majority without them, so locks and ordered messages wait",
+            (false, _) => {
+                "there is no majority without them, so locks and ordered messages wait. If this lasts, run `roundelay doctor`"
+            }
         };
         lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
     } else if !status.quorum && view.is_some() {
@@ -232,6 +234,14 @@ mod tests {
                 v1::StatusResponse { view: 4, quorum, changing, missing, ..<_>::default() };
             assert_eq!(describe(status).lines().last(), Some(line));
         }
+    }
+
+    /// The machines that `status` names may be running already, but without their data.
+    #[test]
+    fn member_without_a_majority_points_to_doctor() {
+        let member = v1::MissingMember { name: "web2".into(), member: true, ..<_>::default() };
+        let status = v1::StatusResponse { view: 4, missing: vec![member], ..<_>::default() };
+        assert!(describe(status).ends_with("wait. If this lasts, run `roundelay doctor`"));
     }
 
     #[test]
