@@ -10,6 +10,7 @@ use crate::{
 };
 use roundelay::{Credentials, file, host::net::TcpStream};
 use roundelay_client::api::v1::{DiagnoseRequest, Finding, ForceRequest, Severity};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const DOCTOR: DiagnoseRequest = DiagnoseRequest { brief: true, recent: false };
@@ -249,6 +250,43 @@ fn no_member_is_blamed_if_all_answer_slowly() {
 
         assert_eq!(fleet.join(asked), []);
     });
+}
+
+#[test]
+fn no_member_is_blamed_for_a_stall_of_the_asking_agent() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.wait(secs(5));
+        fleet.freeze(2);
+        let asked = fleet.spawn(0, trouble(DOCTOR));
+        fleet.wait(millis(200));
+
+        // n1 has answered by now. The answer of n2 waits in the socket of n0.
+        fleet.freeze(0);
+        fleet.stall(2, Duration::ZERO);
+        fleet.stall(0, secs(1));
+        assert_eq!(fleet.join(asked), []);
+    });
+}
+
+/// n0 and n1 have a majority, but only n2 may have the last messages (V5).
+#[test]
+fn waiting_group_is_not_said_to_work() {
+    for go in [Fleet::kill, Fleet::terminate] {
+        on_fleet(Setup::of(4), |fleet| {
+            go(fleet, 3);
+            fleet.wait(secs(20));
+            fleet.send(0, "hello");
+            (1..3).for_each(|at| fleet.kill(at));
+            fleet.start(1);
+            fleet.wait(secs(20));
+
+            let request = DiagnoseRequest { brief: false, recent: false };
+            let diagnosis =
+                fleet.run(0, async move { calls().await.unwrap().diagnose(request).await });
+            let report = format!("{:?}", diagnosis.unwrap().into_inner().findings);
+            assert!(report.contains("Start n2") && !report.contains("works without"), "{report}");
+        });
+    }
 }
 
 #[test]

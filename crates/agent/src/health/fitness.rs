@@ -12,11 +12,14 @@ use roundelay_client::{
     description::{Description, observed},
 };
 use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 /// A member that needs longer to answer delays the group noticeably, even if it keeps its vote.
 const ANSWER_SLOW: Duration = Duration::from_millis(750);
 /// An answer within this time shows that this machine and its own network are not the cause.
 const ANSWER_QUICK: Duration = Duration::from_millis(250);
+/// The interval at which this agent checks whether it has stalled itself.
+const TICK: Duration = Duration::from_millis(100);
 
 /// Returns the findings about the disk and the process of a machine. The name of this machine is empty.
 pub(super) fn check(name: &str, examined: &v1::ExamineResponse) -> Vec<Finding> {
@@ -65,6 +68,21 @@ pub(super) fn slow_members(nodes: &[v1::Member], probes: &Probes) -> Vec<(String
 
     let is_member = |name: &str| nodes.iter().any(|node| node.member && node.name == name);
     answers().filter(|it| it.took > ANSWER_SLOW && is_member(&it.name)).map(describe).collect()
+}
+
+/// Runs a measurement, and also returns whether this process has stalled meanwhile. That would make any member look slow.
+pub(super) async fn watch_for_stalls<T>(mut work: impl Future<Output = T> + Unpin) -> (T, bool) {
+    let mut has_stalled = false;
+
+    loop {
+        let began = Instant::now();
+        let result = timeout(TICK, &mut work).await;
+        has_stalled |= began.elapsed() > TICK + ANSWER_QUICK;
+
+        if let Ok(result) = result {
+            return (result, has_stalled);
+        }
+    }
 }
 
 fn has_only_been_slow(tested: &v1::Disk) -> bool {

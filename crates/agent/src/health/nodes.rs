@@ -75,11 +75,20 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
             let members = counted(members, "member");
             (Severity::Warning, format!("absent, so the group has only {members}"))
         } else {
-            (Severity::Good, "absent; the group works without it".into())
+            (Severity::Good, format!("absent; {}", effect_of_absence(evidence.status)))
         };
         Check::Member.finds(name, severity, observed(observation).with_remedy(remedy))
     };
     absent.map(report).collect()
+}
+
+/// Says what the absence of a former member means. A group that waits for others does not work.
+fn effect_of_absence(status: &v1::StatusResponse) -> &'static str {
+    if status.quorum && !status.changing {
+        "the group works without it"
+    } else {
+        "the group has removed it"
+    }
 }
 
 /// Replaces long runs of findings about nodes by one line each.
@@ -169,8 +178,7 @@ fn reachability(
         (Ok(_), None) if is_gone => Err(outside()),
         (Err(why), refusal) if is_gone => {
             let why = refusal.unwrap_or(why);
-            let effect = if status.quorum { "works without it" } else { "has removed it" };
-            Err(observed(format!("gone; the group {effect} ({why})"))
+            Err(observed(format!("gone; {} ({why})", effect_of_absence(status)))
                 .with_remedy(remedy_for_absent(name, evidence)))
         }
         (_, Some(reason)) => {
