@@ -86,10 +86,8 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
 
     // One end of a broken link has to go, and can learn that before any member prints the view.
     let broken_links = [Impairment::CutOff, Impairment::FarEnd].map(Fact::Impaired);
-    let has_silent_link = judge.silences(*granted).iter().any(|it| it.peer == *machine);
 
     !is_on_member
-        || has_silent_link
         || judge.has_hit(machine, granted.saturating_sub(AFTER_FAILURE), &broken_links)
         || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()

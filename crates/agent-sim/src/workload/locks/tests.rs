@@ -215,22 +215,6 @@ fn packet_loss_excuses_a_holder_only_if_it_silences_a_member_twice() {
 }
 
 #[test]
-fn silent_link_at_the_grant_excuses_only_the_holders_at_its_ends() {
-    let locks = locks();
-    locks.judge.record("n2", Fact::Impaired(Impairment::PacketLoss));
-    trace::advance(secs(3));
-    locks.judge.record_stall("n2", "n1", trace::now()..trace::now() + secs(3));
-    trace::advance(secs(2));
-    let holders = [("n0", 1), ("n1", 2)].map(|(at, fence)| locks.on_grant(at, READER, fence, None));
-    trace::advance(secs(1));
-
-    locks.on_loss(&holders[0], "lost");
-    locks.judge.expect_violation("lost");
-    locks.on_loss(&holders[1], "lost");
-    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
-}
-
-#[test]
 fn crash_of_an_observer_excuses_only_its_own_new_holders_and_only_for_a_lease() {
     let locks = locks();
     locks.judge.record("n3", Fact::Started);
