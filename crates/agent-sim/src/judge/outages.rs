@@ -51,6 +51,13 @@ impl Judge {
         cut_offs.iter().map(|time| length_since(time, since)).sum()
     }
 
+    /// Returns whether only stalls have kept a machine from a majority at some point since this time.
+    pub(crate) fn has_waited_for_stalls(&self, machine: &str, since: Duration) -> bool {
+        let waits =
+            |it: &Connected| it.at_all.contains(machine) && !it.without_stalls.contains(machine);
+        self.times_when(waits).iter().any(|time| !length_since(time, since).is_zero())
+    }
+
     /// Stalls begin no outage. They only prolong one, because a starved agent never runs for long enough to recover.
     pub(crate) fn longest_outage(&self, machine: &str, since: Duration) -> Duration {
         let mut causes = self.times_when(|it| !it.at_all.contains(machine));

@@ -85,7 +85,8 @@ impl Branches {
                 group.is_some_and(|id| id != recovery.cluster) && !follows;
             invariants.check(who, step)?;
 
-            // A member can miss the forced view, and be removed by the former group. It then catches up with that group.
+            // A node follows only until it is out of its view. It may have missed the forced view, and then catches up
+            // with the former group, which has removed it.
             if follows && is_out {
                 followers.remove(&who.node);
             }

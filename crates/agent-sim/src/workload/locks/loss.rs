@@ -96,7 +96,7 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
 /// Whether the first lease of an ordinary lock has run out, because its own agent, the member that has granted it, or the majority stalls.
 fn began_in_stall(judge: &Judge, holder: &Holder) -> bool {
     let Holder { machine, granted, is_on_member, .. } = holder;
-    let needs_others = !is_on_member || !judge.time_cut_off(machine, *granted).is_zero();
+    let needs_others = !is_on_member || judge.has_waited_for_stalls(machine, *granted);
     let is_needed = |it: &String| needs_others && judge.was_member_since(it, *granted);
 
     holder.request.ttl.is_none()
@@ -110,22 +110,32 @@ fn stopped_beside_stalls(judge: &Judge, holder: &Holder) -> bool {
     let is_early_stop = |it: &Entry| {
         it.fact == Fact::AskedToStop && it.machine == *machine && it.time <= *granted + LEASE
     };
+    let starves_member = |it: &Entry| {
+        it.fact == Fact::Impaired(Impairment::Starved)
+            && judge.was_member_since(&it.machine, *granted)
+    };
 
     holder.request.ttl.is_none()
         && judge.since(*granted).iter().any(is_early_stop)
-        && judge.starved_since(*granted).iter().any(|it| judge.was_member_since(it, *granted))
+        && at_grant(judge, holder).iter().any(starves_member)
 }
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {
-    let is_repair = |entry: &&Entry| entry.fact == Fact::Healed && entry.time <= holder.granted;
     // A hold waits for all disks, and an ordinary lock ends with its agent.
     let agent_stops = judge.has_hit(&holder.machine, holder.granted, &[Fact::AskedToStop]);
 
-    judge.round().iter().rev().take_while(|it| !is_repair(it)).any(|entry| {
+    at_grant(judge, holder).iter().any(|entry| {
         matches!(entry.fact, Fact::Impaired(Impairment::SlowDisk | Impairment::FullDisk))
             && (entry.machine == holder.machine || agent_stops)
-            && entry.time <= holder.granted + BEFORE_FAILURE
     })
+}
+
+/// Returns what has happened between the last repair before the grant, and a moment after the grant.
+fn at_grant(judge: &Judge, holder: &Holder) -> Vec<Entry> {
+    let is_repair = |entry: &Entry| entry.fact == Fact::Healed && entry.time <= holder.granted;
+
+    let unrepaired = judge.round().into_iter().rev().take_while(|it| !is_repair(it));
+    unrepaired.filter(|entry| entry.time <= holder.granted + BEFORE_FAILURE).collect()
 }
 
 fn has_two_other_failures(judge: &Judge, machine: &str, since: Duration) -> bool {

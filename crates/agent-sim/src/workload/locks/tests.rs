@@ -155,6 +155,23 @@ fn stop_beside_a_starved_member_excuses_only_new_holders() {
 }
 
 #[test]
+fn starved_member_excuses_no_unrelated_loss() {
+    let starved = ("n1", Fact::Impaired(Impairment::Starved));
+    loss_after(&[], &[starved, ("n0", Fact::AskedToStop)], true).expect_violation("lost");
+
+    let locks = locks();
+    locks.judge.record(starved.0, starved.1);
+    trace::advance(secs(20));
+    let holder = locks.on_grant("n0", WRITER, 1, None);
+    trace::advance(secs(1));
+    locks.judge.record("n0", Fact::Crashed);
+    trace::advance(secs(1));
+
+    locks.on_loss(&holder, "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
 fn starved_majority_excuses_a_new_holder() {
     let starved = ["n1", "n2"].map(|machine| (machine, Fact::Impaired(Impairment::Starved)));
     loss_after(&starved, &[], true).expect_excuses(&[Excuse::NotYetAHold]);
