@@ -140,6 +140,28 @@ fn repeated_question_makes_room_last() {
 }
 
 #[test]
+fn oldest_repeated_question_makes_room_whatever_its_round() {
+    let mut node = with_full_table();
+    let asks = |node: &mut TestNode, sequence, round| {
+        let inquiry = Inquiry { origin: origin(9), sequence, round, hops: 1 };
+        node.wait(1);
+        let effects = node.receive(1, Message::WhoHeard { inquiry, level: LEVELS });
+
+        let inquiry = Inquiry { hops: 2, ..inquiry };
+        node.receive(2, Message::Hearers { inquiry, nodes: vec![peer(2)] });
+        sent_to(2, effects).count() > 0
+    };
+
+    for (sequence, round) in [(1, 3), (2, 2)] {
+        node.receive(1, rumor(9, sequence, 1));
+        assert!(asks(&mut node, sequence, round));
+    }
+
+    assert!(takes_question(&mut node, 2000));
+    assert!(!asks(&mut node, 2, 2), "the younger question is still known");
+}
+
+#[test]
 fn open_question_keeps_its_place() {
     let mut node = with_full_table();
 
