@@ -179,7 +179,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         };
         lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
     } else if !status.quorum && view.is_some() {
-        lines.push(NO_MAJORITY.into());
+        lines.push(format!("{NO_MAJORITY}. If this lasts, run `roundelay doctor`"));
     }
     if !gone.is_empty() {
         let works = status.quorum && !status.changing;
@@ -240,8 +240,10 @@ mod tests {
     #[test]
     fn member_without_a_majority_points_to_doctor() {
         let member = v1::MissingMember { name: "web2".into(), member: true, ..<_>::default() };
-        let status = v1::StatusResponse { view: 4, missing: vec![member], ..<_>::default() };
-        assert!(describe(status).ends_with("wait. If this lasts, run `roundelay doctor`"));
+        for missing in [vec![member], vec![]] {
+            let status = v1::StatusResponse { view: 4, missing, ..<_>::default() };
+            assert!(describe(status).ends_with("wait. If this lasts, run `roundelay doctor`"));
+        }
     }
 
     #[test]
