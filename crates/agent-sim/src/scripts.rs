@@ -11,6 +11,7 @@ mod jobs;
 mod joining;
 mod leaving;
 mod locks;
+mod loopback;
 mod messages;
 mod observers;
 mod partitions;

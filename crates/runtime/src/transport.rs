@@ -15,6 +15,7 @@ pub(crate) mod inbound;
 mod join_check;
 mod joining;
 pub(crate) mod listener;
+mod loopback;
 pub(crate) mod outbox;
 mod pacer;
 mod patience;

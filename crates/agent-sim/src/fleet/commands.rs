@@ -1,9 +1,14 @@
 //! Programs that an operator runs on a machine.
 
-use super::{Fleet, Request};
+use super::{Fleet, Request, agent};
 use crate::{judge::Fact, millis, secs, trace, world::Process};
 use roundelay_client::{Client, api::v1, connection::Agent};
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    rc::Rc,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 use tokio::time::sleep;
 
 const LOCAL_AGENT: &str = "127.0.0.1:7464";
@@ -72,6 +77,22 @@ impl Fleet {
     ) -> T {
         let program = self.spawn(at, main);
         self.join(program)
+    }
+
+    /// Starts a second agent on a machine, with the key of the fleet. Returns its lines, which the judge does not read.
+    pub(crate) fn start_second_agent(
+        &mut self,
+        at: usize,
+        flags: &[&str],
+    ) -> mpsc::Receiver<String> {
+        let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
+        if self.setup.has_key {
+            flags.push(format!("--group-key={}/group.key", self.world.root().display()));
+        }
+
+        let (printed, lines) = mpsc::channel();
+        self.world.spawn(&self.hosts[at].machine, "second", agent::main(flags, printed));
+        lines
     }
 
     /// Runs a program that uses the Rust client.

@@ -18,6 +18,7 @@ pub(super) enum CallerKind {
 pub(super) enum HandshakeError {
     Gone(io::ErrorKind),
     Rejected(String),
+    NoTls,
     Clock(&'static str),
 }
 

@@ -7,6 +7,7 @@ use super::{
     framing::{FrameError, PREFACE, Reader, framed},
     graceful::{GracefulStream, OpenSockets},
     handshake::{self, HandshakeError},
+    loopback::is_loopback,
     outbox::{ANSWER_BYTES_MAX, Ended, Outbox},
     patience,
     queue::Queues,
@@ -189,9 +190,26 @@ impl Connector {
     pub(super) async fn call(
         &self,
         address: &str,
-        hello: impl FnOnce() -> Hello,
+        hello: impl Fn() -> Hello,
     ) -> Result<(Welcome, Channel, Reader), DialError> {
-        let io = self.connect(address).await?;
+        let (io, reached) = self.connect(address).await?;
+
+        let error = match self.greet(io, &hello).await {
+            Err(error) if error.is_other_protocol() && is_loopback(reached) => error,
+            answered => return answered,
+        };
+
+        // Boxed, because every dialer would keep this memory otherwise.
+        let answered = Box::pin(self.call_other_loopbacks(address, reached, &hello)).await;
+        answered.unwrap_or_else(|| Err(DialError::AtLoopback(Box::new(error))))
+    }
+
+    /// Sends an introduction on a new connection, and checks the answer.
+    pub(super) async fn greet(
+        &self,
+        io: GracefulStream,
+        hello: impl Fn() -> Hello,
+    ) -> Result<(Welcome, Channel, Reader), DialError> {
         let mut io = self.secure(io).await?;
 
         let mut answers = Reader::default();
@@ -243,13 +261,20 @@ impl Connector {
         Ok(secured.ok_or(DialError::Timeout)??)
     }
 
-    async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
+    /// Returns a connection, and the IP address that has accepted it.
+    pub(super) async fn connect(
+        &self,
+        address: &str,
+    ) -> Result<(GracefulStream, SocketAddr), DialError> {
         // A separate task closes the connection gracefully if it is no longer needed. The task has its own time limit,
         // or the system would keep calling a silent address for minutes.
         let open = |address| {
             let connecting = timeout(HANDSHAKE_TIMEOUT, connect(address, self.open.clone()));
             let connecting = tokio::spawn(connecting);
-            async { connecting.await.map_err(io::Error::other)?? }
+            async move {
+                let io = connecting.await.map_err(io::Error::other)???;
+                Ok((io, address))
+            }
         };
 
         let limit = TimeLimit::EachStep(HANDSHAKE_TIMEOUT);
@@ -306,6 +331,11 @@ pub(super) enum DialError {
     Timeout,
     #[error("it does not speak the Roundelay protocol: {0}")]
     Protocol(String),
+    #[error("{}", HandshakeError::NoTls)]
+    NoTls,
+    /// A loopback address answers in another protocol, and no node answers at another one.
+    #[error("{0}; if an agent runs there, use the address that it prints after \"listens on\"")]
+    AtLoopback(Box<Self>),
     #[error("it refused the connection: {0}")]
     Refused(String),
     #[error("the node there is called {0}")]
@@ -333,13 +363,26 @@ impl DialError {
         Self::Protocol(error.to_string())
     }
 
-    fn is_down(&self) -> bool {
+    pub(super) fn is_down(&self) -> bool {
         matches!(self, Self::Connect(_) | Self::Timeout | Self::Broken(_))
+    }
+
+    /// Returns whether the other side has answered, but in neither the protocol nor TLS.
+    pub(super) fn is_other_protocol(&self) -> bool {
+        matches!(self, Self::Protocol(_) | Self::NoTls)
     }
 
     /// Returns whether one side refuses the other.
     fn is_refusal(&self) -> bool {
-        matches!(self, Self::Refused(_) | Self::Untrusted | Self::Rejected(_) | Self::Clock(_))
+        match self {
+            Self::Refused(_)
+            | Self::Untrusted
+            | Self::Rejected(_)
+            | Self::Clock(_)
+            | Self::NoTls => true,
+            Self::AtLoopback(error) => error.is_refusal(),
+            _ => false,
+        }
     }
 
     /// Returns whether the machine answers, but no process listens at the address.
@@ -561,6 +604,7 @@ impl From<HandshakeError> for DialError {
         match failed {
             HandshakeError::Gone(kind) => Self::Broken(kind),
             HandshakeError::Rejected(reason) => Self::Rejected(reason),
+            HandshakeError::NoTls => Self::NoTls,
             HandshakeError::Clock(_) => Self::Clock(failed.to_string()),
         }
     }

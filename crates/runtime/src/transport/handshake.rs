@@ -56,6 +56,9 @@ pub(super) enum HandshakeError {
     /// One side does not trust the other.
     #[error("{0}")]
     Rejected(String),
+    /// The other side has answered in another protocol.
+    #[error("it does not speak TLS, so it is another program, or a node without a key")]
+    NoTls,
     /// A certificate is not valid at the time of the other side.
     #[error("{0}; compare the clocks of the two machines")]
     Clock(&'static str),
@@ -231,9 +234,7 @@ fn explain(error: &Error) -> HandshakeError {
                 "according to its clock, the certificate of this node has expired",
             );
         }
-        Error::InvalidMessage(_) => {
-            "it does not speak TLS, so it is another program, or a node without a key"
-        }
+        Error::InvalidMessage(_) => return HandshakeError::NoTls,
         error => return HandshakeError::Rejected(error.to_string()),
     };
 

@@ -348,7 +348,7 @@ async fn invalid_handshake_is_refused() {
         outsider.write_all(&first).await.unwrap();
 
         let refused = soon("the end", handshake::answer(&tls, accepted, true)).await;
-        assert!(matches!(refused, Err(HandshakeError::Rejected(_))));
+        assert!(matches!(refused, Err(HandshakeError::NoTls)));
         // The caller can read the answer completely.
         soon("the end", outsider.read_to_end(&mut Vec::new())).await.unwrap();
     }
