@@ -37,7 +37,7 @@ def test_write_waits_for_other_nodes(other: str, topic: str) -> None:
     assert asyncio.run(aio.remove(topic, wait=2)).reached == 2
     assert roundelay.get(topic, agent=other) is None
 
-    with pytest.raises(roundelay.TooFewNodes, match="keeps spreading"):
+    with pytest.raises(roundelay.TooFewNodes, match=r"have confirmed the message .* keeps spreading"):
         asyncio.run(aio.set(topic, "v2", wait=3, timeout=1))
     assert roundelay.get(topic).text == "v2"
 

@@ -239,7 +239,7 @@ fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
 
     let more = lacking.saturating_sub(missing.len() as u64);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    format!("; received by {heard} of {} agents, not by {}{more}", heard + lacking, names(missing))
+    format!("; confirmed by {heard} of {} agents, not by {}{more}", heard + lacking, names(missing))
 }
 
 fn describe_handled(handled: &Handled) -> String {
@@ -285,6 +285,15 @@ fn tenths_if_any<S: Serializer>(number: &Option<f64>, to: S) -> Result<S::Ok, S:
 mod tests {
     use super::*;
     use roundelay_program::output::to_json;
+
+    #[test]
+    fn missing_confirmation_does_not_deny_the_receipt() {
+        let partial = Reach { heard: 1, lacking: 1, missing: vec!["web2".into()] };
+        assert_eq!(describe_reach(&partial), "; confirmed by 1 of 2 agents, not by web2");
+
+        let complete = Reach { heard: 2, lacking: 0, missing: Vec::new() };
+        assert_eq!(describe_reach(&complete), "; received by all 2 live agents");
+    }
 
     #[test]
     fn json_format_is_stable() {

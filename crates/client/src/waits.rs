@@ -43,7 +43,7 @@ const BEHIND: &str =
     "the agent is still fetching the messages that it has missed, or a link is slow";
 const UNSAVED: &str = "the agent is still catching up with its group, or its disk is slow";
 const TOO_FEW: &str =
-    "too few agents have received it; `roundelay members` shows the agents that are up";
+    "too few agents have confirmed it; `roundelay members` shows the agents that are up";
 const SLOW_MEMBER: &str =
     "the members have not yet confirmed it; `roundelay doctor` checks each of them";
 

@@ -190,7 +190,7 @@ impl Writer {
         let mut receipt = self.call_in_time(link, listener, &payload).await?;
         self.finish(std::slice::from_mut(&mut receipt), listener).await;
 
-        let reason = "too few agents received the message in time; it keeps spreading";
+        let reason = "too few agents confirmed the message in time; it keeps spreading";
         anyhow::ensure!(receipt.reach.as_ref().is_none_or(|it| it.enough), TimedOut(reason.into()));
         Ok(receipt)
     }

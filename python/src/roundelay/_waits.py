@@ -28,7 +28,7 @@ UNCONFIRMED = "the other agents have not yet received all data of this one; a li
 SEARCHING = "the agent has just started, and is still looking for its group"
 BEHIND = "the agent is still fetching the messages that it has missed, or a link is slow"
 UNSAVED = "the agent is still catching up with its group, or its disk is slow"
-TOO_FEW = "too few agents have received it; `roundelay members` shows the agents that are up"
+TOO_FEW = "too few agents have confirmed it; `roundelay members` shows the agents that are up"
 SLOW_MEMBER = "the members have not yet confirmed it; `roundelay doctor` checks each of them"
 
 #: The numbers of `STATE_UP` and `STATE_LEFT`.

@@ -166,7 +166,7 @@ Topics need no setup: `roundelay subscribe TOPIC` on any machine receives the me
 once at each connected agent, in no particular order; use `roundelay send` if the order matters.
 
 With --wait, the command prints how many agents have the message. Exit code 4 means that some did not \
-get it within --timeout; the message keeps spreading.")]
+confirm it within --timeout; the message keeps spreading.")]
 pub(crate) struct Publish {
     /// Topic of the message; any name
     #[arg(value_name = "TOPIC", value_parser = topic)]

@@ -49,7 +49,7 @@ fn timeout_names_the_lines_under_way() {
     let ended = group.spawn(1, "send --timeout 2s --unknown-exit-code 9").pipe("a\nb\n");
     ended.reports(9, "lines 1 to 2");
     let line = "publish news x --wait 2 --timeout 1s --unknown-exit-code 9";
-    group.run(1, line).reports(9, "keeps spreading");
+    group.run(1, line).reports(9, "confirmed the message in time; it keeps spreading");
 }
 
 #[test]
