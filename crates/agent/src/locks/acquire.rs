@@ -517,7 +517,8 @@ impl Acquirer {
 
     fn cannot_know(&self) -> Status {
         unavailable(if self.group.has(Need::Vote) {
-            "the group is changing, so the agent does not know yet whether the lock is free"
+            "the group is changing, so the agent does not know yet whether the lock is free; \
+             if this lasts, run `roundelay doctor`"
         } else {
             "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
         })

@@ -159,6 +159,8 @@ fn stalled_group_is_reported() {
     group.start(1, "--lease 1s --data-dir $NAME");
     assert_eq!(group[1].wait_for("waiting")["for"][0], "web3");
     group.wait_output(0, "status", "wait until the group has removed them");
+    let lock = group.run(0, "lock nightly --timeout 1s -- true");
+    lock.reports(3, "whether the lock is free; if this lasts, run `roundelay doctor`");
     group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web3");
     let report = group.run(1, "doctor").prints(1, "ok     web1: reachable");
     report.prints(1, "force --dead web3");
