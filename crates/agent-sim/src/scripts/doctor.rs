@@ -313,3 +313,28 @@ fn member_that_misses_a_new_key_is_named_while_its_links_work() {
         }
     });
 }
+
+#[test]
+fn stopped_member_that_returns_with_another_key_is_not_merely_absent() {
+    on_fleet(Setup::of(3), |fleet| {
+        let dir = tempfile::tempdir().unwrap();
+        let key = dir.path().join("other.key");
+        file::replace(&key, Credentials::new_group_key().unwrap().as_bytes()).unwrap();
+        let expect_warning = |fleet: &mut Fleet, why: &str| {
+            fleet.wait(secs(60));
+            let found = fleet.run(0, trouble(DOCTOR));
+            let absent = found.iter().find(|it| it.of == "n2").expect("n2 has a finding");
+
+            assert_eq!(absent.headline, format!("absent, so the group has only 2 members{why}"));
+            assert_eq!(absent.severity(), Severity::Warning);
+            assert!(absent.remedy.starts_with("Start it."), "{absent:?}");
+        };
+
+        fleet.stop(&[2]);
+        fleet.start_with(2, &[&format!("--group-key={}", key.display())]);
+        expect_warning(fleet, " (it has a different key or authority than this node)");
+
+        fleet.kill(2);
+        expect_warning(fleet, "");
+    });
+}

@@ -77,7 +77,9 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
         } else {
             (Severity::Good, format!("absent; {}", effect_of_absence(evidence.status)))
         };
-        Check::Member.finds(name, severity, observed(observation).with_remedy(remedy))
+        let why = evidence.refusal(name).map(|why| format!(" ({why})")).unwrap_or_default();
+
+        Check::Member.finds(name, severity, observed(observation + &why).with_remedy(remedy))
     };
     absent.map(report).collect()
 }
