@@ -61,6 +61,7 @@ impl File {
                 // Not every user may read the file.
                 Err(_) if !is_agent => {}
                 Err(error) => {
+                    check_working_directory()?;
                     return Err(Usage(format!("cannot read {}: {error}", path.display())));
                 }
             }
@@ -78,6 +79,18 @@ impl File {
     pub(super) fn dir(&self) -> &Path {
         self.path.as_deref().and_then(Path::parent).unwrap_or(Path::new(""))
     }
+}
+
+/// Fails if this user may not enter the working directory, which hides whether it has a file of settings.
+fn check_working_directory() -> Result<(), Usage> {
+    let Err(error) = Path::new(".").metadata() else { return Ok(()) };
+
+    let dir = env::current_dir().unwrap_or_else(|_| ".".into());
+    Err(Usage(format!(
+        "cannot look for settings in the working directory {}: {error}; \
+         change to a directory that this user may enter",
+        dir.display()
+    )))
 }
 
 fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {

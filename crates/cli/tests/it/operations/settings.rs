@@ -1,6 +1,7 @@
 //! Settings come from the command line, the environment and a file, in this order of precedence.
 
-use crate::harness::{Dir, Group, assert_contains, free_ports, json_lines};
+use crate::harness::{Dir, Group, PROGRAM, assert_contains, free_ports, is_available, json_lines};
+use rustix::process::geteuid;
 use serde_json::Value;
 
 #[test]
@@ -50,6 +51,27 @@ fn mistakes_have_position_and_suggestion() {
     // Help works even with invalid settings.
     let mut help = dir.start_with("agent --help", &[("ROUNDELAY_CONFIG", "no/such/file")]);
     assert_eq!(help.finish().reports(0, "").stderr, "");
+}
+
+#[test]
+fn closed_working_directory_is_named() {
+    let unprivileged = if geteuid().is_root() {
+        "setpriv --bounding-set -dac_override,-dac_read_search"
+    } else {
+        ""
+    };
+    if !is_available("setpriv", &format!("{unprivileged} true")) {
+        return;
+    }
+
+    let dir = Dir::new();
+    let agent = format!("{unprivileged} '{PROGRAM}' agent");
+    let script = format!("mkdir home; cd home; chmod 600 .; {agent} 2>&1; echo exit code $?");
+    let printed = dir.shell(&script);
+
+    let home = dir.join("home").canonicalize().unwrap();
+    assert_contains(&printed, &format!("working directory {}: Permission denied", home.display()));
+    assert_contains(&printed, "exit code 2");
 }
 
 #[test]
