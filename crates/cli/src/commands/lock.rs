@@ -14,6 +14,7 @@ use super::{
     guarded,
     job_call::{check_schedule, report_dropped, report_previous, variables},
     lock_request::{conclude, request},
+    program::{CHECK_INTERPRETER, is_found},
     reporter::Reporter,
 };
 use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
@@ -32,6 +33,7 @@ use std::{
     ffi::OsString,
     io::{self, IsTerminal as _},
     os::unix::process::ExitStatusExt as _,
+    path::Path,
     process::{ExitCode, ExitStatus},
 };
 use tokio::process::{Child, Command};
@@ -74,9 +76,7 @@ async fn run_locked(
             Err(error) => {
                 // The same exit codes as in a shell.
                 let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-                let program = args.command[0].display();
-                let reason = error_text(&error.into());
-                reporter.error(&format!("cannot run {program}: {reason}"));
+                reporter.error(&describe_failed_start(Path::new(&args.command[0]), error));
                 code
             }
         });
@@ -111,6 +111,14 @@ async fn run_locked(
         exit::by_signal(Signal::INT);
     }
     Ok(ExitCode::from(code))
+}
+
+/// Says why the command has not started. The system reports a missing interpreter like a missing program.
+fn describe_failed_start(program: &Path, error: io::Error) -> String {
+    let lacks_interpreter = error.kind() == io::ErrorKind::NotFound && is_found(program);
+
+    let text = format!("cannot run {}: {}", program.display(), error_text(&error.into()));
+    if lacks_interpreter { format!("{text}; {CHECK_INTERPRETER}") } else { text }
 }
 
 /// Says what the loss of the lock has meant for the command. `result` is the exit code that a job has tried to record.

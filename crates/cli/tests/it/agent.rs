@@ -87,6 +87,28 @@ fn lock_covers_background_processes() {
 }
 
 #[test]
+fn missing_interpreter_is_told_from_a_missing_program() {
+    let mut group = Group::joined(1, "");
+    group.dir.shell(r"mkdir bin; printf '#!/bin/sh\r\n' >bin/backup; chmod +x bin/backup");
+    let bin = group.dir.join("bin");
+
+    for (program, path, is_there) in [
+        ("bin/backup", None, true),
+        ("backup", Some(&bin), true),
+        ("bin/restore", None, false),
+        ("restore", Some(&bin), false),
+        ("backup", None, false),
+    ] {
+        let mut lock = group.command(0, &format!("lock nightly -- {program}"));
+        lock.env_remove("PATH").envs(path.map(|path| ("PATH", path)));
+
+        let ended = Process::spawn(&mut lock).pipe("").reports(127, "No such file or directory");
+        assert_eq!(ended.stderr.contains("its #! line"), is_there, "{}", ended.stderr);
+    }
+    group.stop();
+}
+
+#[test]
 fn exit_code_is_passed_on() {
     let group = agents("5s");
     for (command, code) in [

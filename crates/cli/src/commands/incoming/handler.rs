@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     args::receive::{Handle, OnFailure},
-    commands::program::is_program,
+    commands::program::{CHECK_INTERPRETER, is_program},
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
@@ -226,7 +226,7 @@ impl<'a> Handler<'a> {
 
         let child = command.spawn().map_err(|error| {
             let program = self.program.display();
-            Usage(format!("cannot run {program}: {error}; check the file and its #! line"))
+            Usage(format!("cannot run {program}: {error}; {CHECK_INTERPRETER}"))
         });
         Ok(child?)
     }
