@@ -282,6 +282,13 @@ fn entry<'a>(
             let reason = format!("{host:?} is a port without an address; write {example}:{host}");
             return Err(wrong_host(reason));
         }
+        // A short name can be either.
+        None if Host::parse(example).is_ok() && parse_port(host).is_ok() => {
+            let remedy = format!(
+                "write 127.0.0.1:{host}, or only {example}:{host} if {example} is the host"
+            );
+            return Err(wrong_host(format!("{host:?} is a port without an address; {remedy}")));
+        }
         None => Address::parse(place).map_err(wrong_host)?,
         Some(word) if Address::has_port(place) => {
             return Err(Mistake::new(word, format!("{host:?} already has a port")));
@@ -477,6 +484,7 @@ mod tests {
             ("p2 h\n  \"Ana Silva\";h:1", 2, 4, "write Ana-Silva h:1"),
             ("p1 http://h", 1, 4, "has no port; write p1 h:7001"),
             ("name.example,6729", 1, 14, "write name.example:6729"),
+            ("north-hall,4101", 1, 12, "or only north-hall:4101 if north-hall is the host"),
             ("p1 6729", 1, 4, "write 127.0.0.1:6729"),
             ("p1 h port", 1, 6, "not a port"),
             ("ana ana.local laptop\nbob bob.local 7002", 1, 15, "\"laptop\" is not a port"),
