@@ -28,7 +28,11 @@ pub(crate) enum Excuse {
     HolderCutOff,
     /// A holder was stopped, because its agent was asked to leave.
     AgentLeft,
-    /// A holder has lost a lock that it had got around a failure, together with the member that had granted it.
+    /// A holder has lost a new lock before that has become a hold, in one of three situations:
+    ///
+    /// - It had got the lock around a failure, and has then lost the member that had granted it.
+    /// - Its own agent, that member or the majority has stalled until the first lease ran out.
+    /// - Its agent was asked to stop while the lock still waited for a starved member.
     NotYetAHold,
     /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,

@@ -24,7 +24,7 @@ pub(crate) struct AgentStatus {
     pub(crate) view: Option<u64>,
     /// Whether a majority is reachable.
     pub(crate) quorum: bool,
-    /// Which further failures the group survives, or which machines would restore its majority.
+    /// Which further failures the group survives, or without a majority, which machines to start.
     #[serde(skip)]
     pub(crate) standing: Option<String>,
     /// Whether locks and ordered messages wait for a change of the members.

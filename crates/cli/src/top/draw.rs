@@ -93,7 +93,7 @@ fn summary(Page { snapshot, labels, .. }: &Page, width: usize) -> Vec<Line<'stat
     let summary = line::fit(&shown(&diagnosis.summary), width);
     let mut rows = vec![colored(summary, diagnosis.severity()).bold().into()];
 
-    // Without a majority, the summary names the machines that would restore it.
+    // Without a majority, the summary already names the machines to start.
     if let Some(standing) = status.standing.as_deref().filter(|_| status.quorum).map(shown) {
         let wrapped = textwrap::wrap(&standing, width.max(1));
         rows.extend(wrapped.into_iter().map(|row| Line::from(row.into_owned()).dim()));

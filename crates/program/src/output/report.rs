@@ -24,7 +24,7 @@ pub enum Report {
         /// The voters that do not answer.
         #[serde(skip)]
         unheard: Vec<String>,
-        /// Those that would restore a majority, as words.
+        /// The machines to start for a majority, as words. Fewer may be enough.
         #[serde(skip)]
         needs: Option<String>,
         /// The recovery command to recommend; empty if an unreachable member still answers.
