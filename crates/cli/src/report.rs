@@ -132,12 +132,12 @@ pub(crate) struct Finding {
     pub(crate) subject: String,
 }
 
-/// How many nodes have received a rumor.
+/// How many nodes have confirmed a rumor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Reach {
     pub(crate) heard: u64,
     pub(crate) lacking: u64,
-    /// Nodes that have not received it; only the first ones if there are many.
+    /// Nodes that have not confirmed it; only the first ones if there are many.
     pub(crate) missing: Vec<String>,
 }
 

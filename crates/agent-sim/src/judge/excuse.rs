@@ -28,7 +28,7 @@ pub(crate) enum Excuse {
     HolderCutOff,
     /// A holder was stopped, because its agent was asked to leave.
     AgentLeft,
-    /// A holder has lost a new lock before that has become a hold, in one of three situations:
+    /// A holder has lost a new lock before it became a hold, in one of three situations:
     ///
     /// - It had got the lock around a failure, and has then lost the member that had granted it.
     /// - Its own agent, that member or the majority has stalled until the first lease ran out.

@@ -38,7 +38,7 @@ fn agent_joins_although_the_first_address_serves_only_clients() {
             // Nothing listens at the second address.
             let printed = join_through(fleet, &["127.0.0.1", "127.0.0.3", "127.0.0.2"]);
 
-            assert!(printed.contains("in the group"), "{printed}");
+            assert!(printed.contains("\nin the group; view 2"), "{printed}");
             assert!(!printed.contains("does not speak"), "{printed}");
         });
     }

@@ -285,7 +285,7 @@ fn entry<'a>(
         // A short name can be either.
         None if Host::parse(example).is_ok() && parse_port(host).is_ok() => {
             let remedy = format!(
-                "write 127.0.0.1:{host}, or only {example}:{host} if {example} is the host"
+                "write 127.0.0.1:{host}, or replace the line with {example}:{host} if {example} is the host"
             );
             return Err(wrong_host(format!("{host:?} is a port without an address; {remedy}")));
         }
@@ -484,7 +484,7 @@ mod tests {
             ("p2 h\n  \"Ana Silva\";h:1", 2, 4, "write Ana-Silva h:1"),
             ("p1 http://h", 1, 4, "has no port; write p1 h:7001"),
             ("name.example,6729", 1, 14, "write name.example:6729"),
-            ("north-hall,4101", 1, 12, "or only north-hall:4101 if north-hall is the host"),
+            ("north-hall,4101", 1, 12, "with north-hall:4101 if north-hall is the host"),
             ("p1 6729", 1, 4, "write 127.0.0.1:6729"),
             ("p1 h port", 1, 6, "not a port"),
             ("ana ana.local laptop\nbob bob.local 7002", 1, 15, "\"laptop\" is not a port"),

@@ -109,5 +109,5 @@ Settings: every flag can also be set in roundelay.toml or as an environment vari
 
 Networks: an agent that the others cannot dial can still be a member if it can dial all of them.
 
-Monitoring: /livez answers whether the process works, /readyz whether locks and ordered messages work, and \
-/metrics has measurements for Prometheus.";
+Monitoring: /livez answers whether the process works, /readyz whether the agent is in its group and \
+reaches a majority, and /metrics has measurements for Prometheus.";
