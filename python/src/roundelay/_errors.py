@@ -61,7 +61,9 @@ class TooFewNodes(Error):
 
     def __str__(self) -> str:
         names = f"; missing: {', '.join(self.missing)}" if self.missing else ""
-        return f"too few agents have confirmed the message in time ({self.reached}{names}); it keeps spreading"
+        return (
+            f"too few agents have confirmed the message in time ({self.reached}{names}); it keeps spreading"
+        )
 
 
 class StreamClosed(Error):
