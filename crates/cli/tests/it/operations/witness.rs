@@ -124,10 +124,16 @@ fn killed_member_continues_with_its_witness_after_a_downgrade() {
 fn older_release_replaces_a_member_beside_a_witness_only_after_an_orderly_stop() {
     for released in programs_without_witnesses() {
         println!("{released}");
+        let refusal = if released.ends_with("5321107/roundelay") {
+            "in a format that this version, 0.1.0, does not know"
+        } else {
+            "cannot read its format"
+        };
+
         let mut group = pair_with_witness();
         group.kill(&[0]);
         group.program = released.clone().into();
-        group.start_listed(0, FLAGS).finish().reports(2, "cannot read its format");
+        group.start_listed(0, FLAGS).finish().reports(2, refusal);
 
         group.program = PROGRAM.into();
         group.start_listed(0, FLAGS);
