@@ -8,7 +8,7 @@ mod lists;
 mod setup;
 mod steps;
 
-pub(crate) use commands::{Program, calls, connect};
+pub(crate) use commands::{Program, calls, connect, http_get};
 pub(crate) use lists::DNS_NAME;
 pub(crate) use setup::{List, Setup, Storage, TINY_STORES};
 
@@ -454,14 +454,9 @@ impl Fleet {
 
     fn flags(&self, at: usize) -> Vec<String> {
         let Host { machine, is_observer, storage, .. } = &self.hosts[at];
-        let root = self.world.root().display();
         let mut flags = self.join_flags(at);
 
-        if self.setup.has_key {
-            flags.push(format!("--group-key={root}/group.key"));
-        } else {
-            flags.push("--insecure".into());
-        }
+        flags.push(self.key_flag().unwrap_or_else(|| "--insecure".into()));
         if *storage != Storage::Memory {
             flags.push(format!("--data-dir={}/data", machine.dir.display()));
         }
@@ -471,6 +466,10 @@ impl Fleet {
             flags.push("--durable".into());
         }
         flags
+    }
+
+    fn key_flag(&self) -> Option<String> {
+        self.setup.has_key.then(|| format!("--group-key={}/group.key", self.world.root().display()))
     }
 
     fn agent(&self, at: usize) -> Option<Arc<Process>> {

@@ -2,6 +2,7 @@
 
 use super::{Fleet, Request, agent};
 use crate::{judge::Fact, millis, secs, trace, world::Process};
+use roundelay::host::net::TcpStream;
 use roundelay_client::{Client, api::v1, connection::Agent};
 use std::{
     cell::RefCell,
@@ -9,7 +10,10 @@ use std::{
     sync::{Arc, mpsc},
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    time::sleep,
+};
 
 const LOCAL_AGENT: &str = "127.0.0.1:7464";
 /// A program that takes longer than this hangs.
@@ -40,6 +44,17 @@ pub(crate) async fn connect() -> Client {
 /// Connects to the agent of this machine, for the calls that [`Client`] lacks.
 pub(crate) async fn calls() -> anyhow::Result<roundelay_client::connection::Client> {
     Ok(Agent::reach(LOCAL_AGENT, None).await?.calls)
+}
+
+/// Requests a path from the agent of this machine, and returns the whole answer with its status line.
+pub(crate) async fn http_get(path: &str) -> String {
+    let mut stream = TcpStream::connect(LOCAL_AGENT).await.unwrap();
+    let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    answer
 }
 
 impl Fleet {
@@ -86,9 +101,7 @@ impl Fleet {
         flags: &[&str],
     ) -> mpsc::Receiver<String> {
         let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
-        if self.setup.has_key {
-            flags.push(format!("--group-key={}/group.key", self.world.root().display()));
-        }
+        flags.extend(self.key_flag());
 
         let (printed, lines) = mpsc::channel();
         self.world.spawn(&self.hosts[at].machine, "second", agent::main(flags, printed));

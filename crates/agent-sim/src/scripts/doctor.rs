@@ -2,16 +2,15 @@
 
 use super::{before_start, on_fleet, under_load};
 use crate::{
-    fleet::{Fleet, List, Setup, calls},
+    fleet::{Fleet, List, Setup, calls, http_get},
     judge::Excuse,
     manual::REPLACEMENT,
     millis, secs,
     trial::Trial,
 };
-use roundelay::{Credentials, file, host::net::TcpStream};
+use roundelay::{Credentials, file};
 use roundelay_client::api::v1::{DiagnoseRequest, Finding, ForceRequest, Severity};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const DOCTOR: DiagnoseRequest = DiagnoseRequest { brief: true, recent: false };
 /// The request of `top` and the dashboard.
@@ -31,12 +30,7 @@ async fn trouble(request: DiagnoseRequest) -> Vec<Finding> {
 }
 
 async fn metrics() -> String {
-    let mut stream = TcpStream::connect("127.0.0.1:7464").await.unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await.unwrap();
-
-    let mut metrics = String::new();
-    stream.read_to_string(&mut metrics).await.unwrap();
-    metrics
+    http_get("/metrics").await
 }
 
 impl Fleet {

@@ -5,7 +5,7 @@
 
 use super::{before_start, on_fleet};
 use crate::{
-    fleet::{Fleet, List, Setup},
+    fleet::{Fleet, List, Setup, http_get},
     secs,
 };
 use roundelay::host::net::{TcpListener, TcpStream};
@@ -70,7 +70,7 @@ fn refusal_stays_unless_an_agent_answers_at_the_second_address() {
             fleet.wait(secs(20));
 
             for _ in 0..20 {
-                let answer = fleet.run(0, ask_readiness());
+                let answer = fleet.run(0, http_get("/readyz"));
                 assert!(answer.contains(" 503 "), "{answer}");
                 assert!(answer.contains("does not speak TLS"), "{answer}");
                 fleet.wait(secs(1));
@@ -117,13 +117,4 @@ impl Server {
             }
         }
     }
-}
-
-async fn ask_readiness() -> String {
-    let mut stream = TcpStream::connect("127.0.0.1:7464").await.unwrap();
-    stream.write_all(b"GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n").await.unwrap();
-
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
 }

@@ -2,11 +2,9 @@
 
 use super::{expect_since, on_fleet};
 use crate::{
-    fleet::{Fleet, List, Setup},
+    fleet::{Fleet, List, Setup, http_get},
     secs, trace,
 };
-use roundelay::host::net::TcpStream;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const DELETED: usize = 2;
 
@@ -26,14 +24,7 @@ fn delete(fleet: &mut Fleet) {
 
 /// Whether the metrics of the first member would raise `RoundelayMemberUnreachable`.
 fn raises_alert(fleet: &mut Fleet) -> bool {
-    let metrics = fleet.run(0, async {
-        let mut stream = TcpStream::connect("127.0.0.1:7464").await.unwrap();
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await.unwrap();
-
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
-    });
+    let metrics = fleet.run(0, http_get("/metrics"));
 
     assert!(metrics.contains("roundelay_link_up"), "{metrics}");
     metrics.contains(r#"roundelay_link_up{peer="n2"} 0"#)

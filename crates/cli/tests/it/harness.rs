@@ -32,6 +32,7 @@ pub(crate) use ports::free_ports;
 pub(crate) use process::*;
 pub(crate) use starvation::Starvation;
 
+use rustix::process::geteuid;
 use serde_json::Value;
 use std::{
     env,
@@ -68,6 +69,14 @@ pub(crate) fn is_available(what: &str, line: &str) -> bool {
         skip(&format!("{what} is missing"));
     }
     works
+}
+
+/// The words that make a command obey the permissions of files, even for root. Without them, the test has to skip.
+pub(crate) fn unprivileged() -> Option<&'static str> {
+    const SETPRIV: &str = "setpriv --bounding-set -dac_override,-dac_read_search";
+
+    let words = if geteuid().is_root() { SETPRIV } else { "" };
+    is_available("setpriv", &format!("{words} true")).then_some(words)
 }
 
 /// Reports that the test leaves out checks, or fails in CI, which has to run all of them.

@@ -1,9 +1,8 @@
 //! Access to an agent at its local address, its network address and its socket.
 
 use crate::harness::{
-    Ended, Group, PROGRAM, assert_contains, is_available, json_lines, wait_until, web,
+    Ended, Group, PROGRAM, assert_contains, json_lines, unprivileged, wait_until, web,
 };
-use rustix::process::geteuid;
 use std::{
     fs::{self, Permissions},
     io::{Read as _, Write as _},
@@ -139,9 +138,7 @@ fn socket_only_agent_treats_local_processes_as_strangers() {
     group.ok(0, &format!("send hello {KEY}"));
 
     fs::set_permissions(&socket, Permissions::from_mode(0o000)).unwrap();
-    let unprivileged =
-        if geteuid().is_root() { "setpriv --bounding-set -dac_override" } else { "" };
-    if is_available("setpriv", &format!("{unprivileged} true")) {
+    if let Some(unprivileged) = unprivileged() {
         let line = format!("{unprivileged} '{PROGRAM}' status --agent web1.sock");
         let denied = group.dir.start_other("env", &line).pipe("");
         denied.reports(2, "permission denied for the socket web1.sock");

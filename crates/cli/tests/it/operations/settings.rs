@@ -1,7 +1,6 @@
 //! Settings come from the command line, the environment and a file, in this order of precedence.
 
-use crate::harness::{Dir, Group, PROGRAM, assert_contains, free_ports, is_available, json_lines};
-use rustix::process::geteuid;
+use crate::harness::{Dir, Group, PROGRAM, assert_contains, free_ports, json_lines, unprivileged};
 use serde_json::Value;
 
 #[test]
@@ -55,14 +54,7 @@ fn mistakes_have_position_and_suggestion() {
 
 #[test]
 fn closed_working_directory_is_named() {
-    let unprivileged = if geteuid().is_root() {
-        "setpriv --bounding-set -dac_override,-dac_read_search"
-    } else {
-        ""
-    };
-    if !is_available("setpriv", &format!("{unprivileged} true")) {
-        return;
-    }
+    let Some(unprivileged) = unprivileged() else { return };
 
     let dir = Dir::new();
     let agent = format!("{unprivileged} '{PROGRAM}' agent");
