@@ -16,7 +16,7 @@ use crate::{
 };
 use order_wait::order_wait;
 use roster::Roster;
-use roundelay::{Node, NodeId, PeerState, Time, core::node};
+use roundelay::{Node, NodeId, PeerState, Time, core::stack};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
 use roundelay_client::{
     api::{v1, versions::holds_status},
@@ -143,7 +143,7 @@ impl StatusSource {
     }
 
     /// The view number, and whether there is a quorum. An observer reports those of its member.
-    pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
+    pub(crate) fn view(&self, status: &stack::Status) -> (u64, bool) {
         if let Some(upstream) = self.group.route.upstream_if_observing() {
             let last_known = || (self.roster.voters().map_or(0, |voters| voters.view), false);
             return upstream
@@ -217,7 +217,7 @@ impl StatusSource {
     }
 
     /// The addresses of `--join`, unless a node has connected or has refused the agent.
-    fn unanswered(&self, status: &node::Status) -> Vec<String> {
+    fn unanswered(&self, status: &stack::Status) -> Vec<String> {
         let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         if is_connected || !self.node.failed_links().is_empty() {
             return Vec::new();
@@ -226,7 +226,7 @@ impl StatusSource {
     }
 
     /// The nodes that the group lacks, sorted by name.
-    fn missing(&self, status: &node::Status) -> Vec<v1::MissingMember> {
+    fn missing(&self, status: &stack::Status) -> Vec<v1::MissingMember> {
         let node = &self.node;
         let members = self.roster.voters().map(|voters| voters.ids).unwrap_or_default();
         let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
@@ -265,7 +265,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
 }
 
 /// The members that an agent without a view waits for.
-fn awaited(status: &node::Status) -> &[NodeId] {
+fn awaited(status: &stack::Status) -> &[NodeId] {
     match (&status.founding, &status.change) {
         (Some(bootstrap), _) if !bootstrap.absent.is_empty() => &bootstrap.absent,
         // A previous group may need all of its members.

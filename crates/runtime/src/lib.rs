@@ -148,6 +148,7 @@ pub use traffic::Traffic;
 #[doc(hidden)]
 pub use transport::Profile;
 pub use transport::{FailedLink, Guest, RefusedCalls};
+pub use wire::PROTOCOL;
 
 /// Compiles the examples of the manual. The file is a link, so that the package contains it.
 #[cfg(doctest)]

@@ -13,7 +13,7 @@ use crate::{
 };
 use futures_util::{FutureExt, Stream, stream};
 use roundelay::{
-    Event, Events, Node, NodeId, PeerState, Rumors, core::node::Status, holds::Listed,
+    Event, Events, Node, NodeId, PeerState, Rumors, core::stack::Status, holds::Listed,
 };
 use roundelay_client::api::v1::delivery::Kind;
 use roundelay_program::files::Peer;

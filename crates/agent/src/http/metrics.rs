@@ -24,7 +24,7 @@ use prometheus_client::{
     registry::{Registry, Unit},
 };
 use roundelay::{
-    LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::node::Status,
+    LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::stack::Status,
     host::clock::since_epoch,
 };
 use roundelay_client::api::{

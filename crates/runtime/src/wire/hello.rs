@@ -6,6 +6,9 @@ use super::{
 };
 use roundelay_core::{InstanceId, Name, bootstrap::GroupId, stray::Stance};
 
+/// The number of the protocol that nodes, agents and clients speak. Only nodes with the same number form a group.
+pub const PROTOCOL: u32 = 3;
+
 pub(crate) const VERSION: u32 = 2;
 /// The oldest version that this one supports. Groups are upgraded node by node, so each version has to work
 /// with the previous one.
