@@ -108,11 +108,9 @@ groups:
             They are in different groups, or some of them cannot reach the others. If this Prometheus monitors several
             groups, aggregate the expression by a label that identifies the group.
       - alert: RoundelayLocksWait
-        # Callers of a job wait for its whole run, and a standby for as long as the leader runs. Version 0.1.1 counts
-        # neither, and versions up to 0.1.5 count no standbys.
+        # Callers of a job wait for its whole run, and a standby for as long as the leader runs.
         expr: >-
-          roundelay_lock_waiters
-          > (roundelay_job_waiters or 0 * roundelay_lock_waiters) + (roundelay_lock_standbys or 0 * roundelay_lock_waiters)
+          roundelay_lock_waiters > roundelay_job_waiters + roundelay_lock_standbys
           and increase(roundelay_lock_wait_seconds_count[1h]) == 0
           and increase(roundelay_lock_hold_seconds_count[1h]) == 0
         for: 1h
@@ -132,12 +130,7 @@ groups:
             A message is delivered once every member has acknowledged it. `roundelay status` names the member that is
             missing.
       - alert: RoundelayJobOverdue
-        # The second half is for groups of version 0.1.1, which know neither schedules nor pauses.
-        expr: >-
-          time() > max by (lock) (roundelay_job_overdue_timestamp_seconds)
-          or time() - max by (lock) (roundelay_job_last_success_timestamp_seconds)
-          > 2 * max by (lock) (roundelay_job_period_seconds)
-          unless max by (lock) (roundelay_job_paused)
+        expr: time() > max by (lock) (roundelay_job_overdue_timestamp_seconds)
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -1,6 +1,4 @@
 //! The health of the group: a summary, and findings with remedies. `doctor`, `top` and the dashboard present it.
-//!
-//! The checks depend only on the answers of an agent, so a command can run them for an earlier version.
 
 pub(crate) mod causes;
 mod certificate;

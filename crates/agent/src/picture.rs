@@ -20,7 +20,6 @@ use labels::Labels;
 use parts::{Name, Parts, Reading};
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1::{self, agent_server::Agent};
-use roundelay_client::api::{readiness::Subject, versions};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Mutex, watch},
@@ -192,8 +191,8 @@ impl<A: Agent> Picture<A> {
 
     async fn messages(&self) -> Result<Reading, Status> {
         let subscribers = self.messages.subscribers.list();
-        let doubt =
-            versions::doubt(&self.status().await?, Subject::Values).map(|it| it.to_string());
+        let readiness = self.status().await?.readiness.unwrap_or_default();
+        let doubt = readiness.values.map(|doubt| doubt.reason().to_string());
         let rumors = self.messages.rumors.open().await;
         let rumors = rumors.borrow();
 

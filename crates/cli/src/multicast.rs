@@ -282,8 +282,7 @@ impl Order {
         }
         if self.monitor.view.is_none() {
             let first = self.peers.list[0].name.to_string();
-            let for_first = Wait::for_peers(vec![first], " to reach all peers and start the group");
-            return self.waiting.for_older(&self.monitor).or(for_first);
+            return Wait::for_peers(vec![first], " to reach all peers and start the group");
         }
 
         let wait = order_wait(&self.node, &status.order?)?;
@@ -336,8 +335,7 @@ impl Order {
                     .await;
             }
             ("/start", words) => {
-                let older = self.waiting.older(&self.monitor);
-                let answer = self.starter.on_command(words, &older, &self.console).await;
+                let answer = self.starter.on_command(words, &self.console).await;
                 self.console.output.answer(answer).await;
             }
             ("/help", "") => {

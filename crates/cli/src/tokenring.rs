@@ -233,8 +233,7 @@ impl Ring {
             if self.starting.is_none() {
                 return Some(Wait::for_event("any one peer to type start"));
             }
-            let for_all = Wait::for_event("all peers to agree to the start");
-            return self.waiting.for_older(&self.monitor).or(Some(for_all));
+            return Some(Wait::for_event("all peers to agree to the start"));
         }
         if let Some(silent) = status.lock.and_then(|lock| lock.waiting_for) {
             return Wait::for_ids(&[silent], &self.monitor, " to respond");

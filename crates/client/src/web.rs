@@ -25,11 +25,11 @@ pub struct Introduction {
     pub version: String,
     /// The number of its view, or 0 outside a group.
     pub view: u64,
-    /// Its last view as a member, or 0 if it has no data of one. Earlier versions do not say.
+    /// Its last view as a member, or 0 if it has no data of one.
     pub stored: Option<u64>,
     /// Whether it can reach a majority of the members.
     pub quorum: bool,
-    /// Whether it says that it is an observer. Earlier versions do not.
+    /// Whether it is an observer.
     pub observes: bool,
     /// The peers that it is connected to.
     pub connected: Vec<String>,

@@ -136,7 +136,7 @@ fn parse_directives(list: &str) -> Result<EnvFilter, String> {
     for text in texts {
         match text.parse::<Directive>() {
             Ok(directive) => filter = filter.add_directive(directive),
-            // Version 0.1.1 ignored such directives, so a faulty one must not keep a program from starting.
+            // Such a directive may be meant for another program, so a faulty one must not keep this one from starting.
             Err(_) if has_brackets(text) => {}
             Err(error) => {
                 return Err(format!("{list:?} is not a log filter: {text}: {error}; try info"));

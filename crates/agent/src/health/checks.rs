@@ -14,7 +14,6 @@ use roundelay_client::{
     api::v1::{self, Finding, Severity},
     description::{observed, obstacle},
 };
-use roundelay_program::output::holds_problem;
 use std::time::Duration;
 
 /// With a larger difference between clocks, logs are hard to compare, and certificates may become
@@ -56,8 +55,6 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     findings.extend(fitness::check("", examined));
     findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));
-    let holds = status.holds.as_ref().and_then(|holds| holds_problem(holds.off, &holds.old_member));
-    findings.extend(holds.map(|problem| finding(Check::Holds, "", Err(problem))));
     let lease = locks::ignored_lease(examined.lease_ms, status.lease_ms);
     findings.extend(lease.map(|it| Check::Lease.finds("", Severity::Warning, it)));
 
@@ -114,9 +111,9 @@ mod tests {
             ..<_>::default()
         };
         let new = other("web2", "0.2.0");
-        let old = other("web3", "0.1.0");
+        let old = other("web3", "0.2.1");
         assert!(versions(&status, &[&new]).is_ok());
         let text = versions(&status, &[&new, &old]).unwrap_err().text;
-        assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
+        assert_eq!(text, "web1 runs 0.2.0, web3 0.2.1; complete the upgrade");
     }
 }

@@ -3,7 +3,6 @@
 use super::{
     inspector::Inspector,
     probe::{Failure, Fate, Probe},
-    summary::is_observer,
 };
 use roundelay::core::view::EPOCH_VIEWS;
 use roundelay_client::{
@@ -177,7 +176,7 @@ impl Evidence<'_> {
     }
 
     pub(super) fn is_observer(&self) -> bool {
-        is_observer(self.status)
+        self.status.observer
     }
 
     /// Words the advice to start absent machines. Those that `force` has named could bring their old group back, and

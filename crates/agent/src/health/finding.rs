@@ -22,8 +22,6 @@ pub(super) enum Check {
     Clocks,
     Certificate,
     Disk,
-    /// Reported only if commands get no holds.
-    Holds,
     /// Whether the group has too few or too many members. This and the next ones are reported only if they apply.
     Size,
     /// Whether observers lack the storage of the members.
@@ -48,14 +46,13 @@ pub(super) enum Check {
 }
 
 impl Check {
-    pub(super) const ALL: [Self; 18] = [
+    pub(super) const ALL: [Self; 17] = [
         Self::Group,
         Self::Member,
         Self::Versions,
         Self::Clocks,
         Self::Certificate,
         Self::Disk,
-        Self::Holds,
         Self::Size,
         Self::Storage,
         Self::Zones,
@@ -117,7 +114,6 @@ impl Check {
             Self::Clocks => "clocks",
             Self::Certificate => "certificate",
             Self::Disk => "disk",
-            Self::Holds => "holds",
             Self::Size => "size",
             Self::Storage => "storage",
             Self::Zones => "zones",

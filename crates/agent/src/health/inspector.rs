@@ -42,7 +42,7 @@ enum Obstacle {
 impl From<Status> for Obstacle {
     fn from(status: Status) -> Self {
         match status.code() {
-            Code::Unimplemented | Code::PermissionDenied => Self::NotOffered,
+            Code::PermissionDenied => Self::NotOffered,
             _ => Self::Other(status.message().into()),
         }
     }

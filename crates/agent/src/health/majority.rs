@@ -151,17 +151,9 @@ impl Evidence<'_> {
             self.without_majority()
         } else if awaited.is_empty() {
             self.without_any_group()
-        } else if self.examined.blank {
+        } else {
             observed(format!("waiting for {names} to create the group"))
                 .with_hint(format!("start them. {IF_ONE_IS_MISSING}"))
-        } else {
-            // Agents of earlier versions say neither whether they are blank, nor who the last members were.
-            let command = force_command(&awaited.join(","));
-            observed(format!("waiting for {names}")).with_hint(format!(
-                "start them. Only if this agent was in a group before, that group has stopped, and they are switched \
-                 off for good: {command} (run it on {})",
-                self.status.node
-            ))
         }
     }
 
@@ -324,7 +316,7 @@ impl Evidence<'_> {
         let command = force_command(&absent.join(","));
         match self.members().find(|name| !gone.contains(name)) {
             Some(_) if self.examined.recovers => Some(command),
-            // An agent without a key, or of an earlier version, cannot pass the command on.
+            // An agent without a key cannot pass the command on.
             Some(survivor) => Some(format!("{command} (run it on {survivor})")),
             None if self.examined.needs_anyway => {
                 Some(format!("{command} --anyway (run it on the machine that was a member last)"))

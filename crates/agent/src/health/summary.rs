@@ -5,9 +5,7 @@ use roundelay_client::{
     api::{
         majority::needed,
         obstacle::{missing, obstacle},
-        readiness::Subject,
         v1::{Finding, Member, Reason, Severity, StatusResponse},
-        versions,
     },
     description::Description,
 };
@@ -15,7 +13,7 @@ use roundelay_program::output::{OtherGroup, counted, first_names, lasting};
 
 /// Says why locks and jobs may be other than the agent knows them.
 pub fn doubt(status: &StatusResponse) -> Option<String> {
-    let reason = versions::doubt(status, Subject::Group)?;
+    let reason = status.readiness?.group?.reason();
     let exact = obstacle(status).filter(|_| reason != Reason::Stray);
     Some(exact.unwrap_or_else(|| reason.to_string()))
 }
@@ -154,11 +152,6 @@ fn outage(status: &StatusResponse) -> Option<String> {
 pub(super) fn stray_problem(status: &StatusResponse) -> Option<Description> {
     let stray = if status.through.is_empty() { &status.node } else { &status.through };
     Some(OtherGroup::from(status.joins_other.clone()?).stops(stray))
-}
-
-/// Version 0.1.1 sets only `through`.
-pub(super) fn is_observer(status: &StatusResponse) -> bool {
-    status.observer || !status.through.is_empty()
 }
 
 #[cfg(test)]

@@ -297,8 +297,6 @@ async fn list_changed_while_waiting(list: &JoinList, node: &Node, group: &GroupS
     tokio::select! {
         biased;
         _ = node.wait_plan(|_| true) => {}
-        // A group with members of an earlier version has no plan.
-        () = group.joined() => {}
         () = list.changed() => if !group.has(Need::Majority) { return },
     }
     pending::<()>().await;

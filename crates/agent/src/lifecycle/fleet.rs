@@ -57,8 +57,7 @@ impl Fleet {
 
         loop {
             backoff.wait().await;
-            // A group with members of an earlier version has no plan.
-            if node.plan().is_some() || node.view().is_some() || status.is_ready().await.is_ok() {
+            if node.plan().is_some() {
                 return;
             }
 

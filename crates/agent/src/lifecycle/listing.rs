@@ -236,7 +236,7 @@ impl Listing {
         let founders = peers.list.iter().take(FOUNDERS).cloned().collect();
         let advertise = Some(own.address.clone());
 
-        // An earlier version made all these machines members, and the file may have their new addresses.
+        // A stored group without a size has all these machines as members, and the file may have their new addresses.
         let book = if peers.list.len() <= MEMBERS_MAX { peers.list } else { Vec::new() };
         Ok(Self { joins, book, advertise, ..Self::new(own, Machines::Fleet { fleet, founders }) })
     }

@@ -1,7 +1,7 @@
 //! Turns findings into short lines for the dashboard and `top`. Their whole texts, with the remedies, appear on request.
 
 use super::labels::Labels;
-use roundelay_client::api::{v1::Finding, versions};
+use roundelay_client::api::v1::Finding;
 use roundelay_program::output::grouped;
 use serde::Serialize;
 
@@ -24,7 +24,7 @@ impl FindingLine {
 
         let mut lines: Vec<Self> = Vec::new();
         for (index, finding) in findings.iter().enumerate() {
-            let observation = labels.in_text(&versions::headline(finding));
+            let observation = labels.in_text(headline(finding));
             let is_equal = |line: &&mut Self| {
                 line.observation == observation && kind(line.findings[0]) == kind(index)
             };
@@ -44,6 +44,25 @@ impl FindingLine {
     }
 }
 
+/// The obstacle of a lock is one text without a headline, so its first clause stands for it.
+fn headline(finding: &Finding) -> &str {
+    if finding.headline.is_empty() { first_clause(&finding.text) } else { &finding.headline }
+}
+
+/// A single word, such as "gone", keeps the clause that explains it.
+fn first_clause(text: &str) -> &str {
+    let first_word = text.find(' ').unwrap_or(0);
+    let is_end = |at: &usize| {
+        let (before, rest) = text.split_at(*at);
+        *at > first_word
+            && rest[1..].starts_with(' ')
+            && before.matches('(').count() == before.matches(')').count()
+    };
+
+    let end = text.match_indices(['.', ';']).map(|(at, _)| at).find(is_end);
+    &text[..end.unwrap_or(text.len())]
+}
+
 /// Lists as many names as fit, and counts the others.
 fn subjects(names: &[&str]) -> String {
     let first = |count: usize| match names.len() - count {
@@ -57,23 +76,28 @@ fn subjects(names: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use roundelay_client::description::{observed, observed_at, obstacle};
 
     #[test]
     fn equal_findings_share_a_line_without_remedies() {
-        let texts = [
-            "not reachable at 10.9.0.0:7464: refused; check that it runs",
-            "gone; the group works without it (no route; really). If it is lost: roundelay forget",
-            "not reachable at [::2]:7464: refused; check that it runs",
-            "not reachable at 10.9.0.3:7464: refused; check that it runs",
-            "cannot reach ip-10-9-0-1.ec2.internal",
+        let unreachable = |address| {
+            observed_at(address, |at| format!("not reachable at {at}: refused"))
+                .with_hint("check that it runs")
+        };
+        let descriptions = [
+            unreachable("10.9.0.0:7464"),
+            obstacle("gone; the group works without it (no route; really). If it is lost: roundelay forget"),
+            unreachable("[::2]:7464"),
+            unreachable("10.9.0.3:7464"),
+            observed("cannot reach ip-10-9-0-1.ec2.internal"),
         ];
-        let finding = |(index, text): (usize, &str)| Finding {
+        let finding = |index: usize| Finding {
             check: "member".into(),
             subject: format!("ip-10-9-0-{index}.ec2.internal"),
-            text: text.into(),
             ..<_>::default()
         };
-        let findings: Vec<_> = texts.into_iter().enumerate().map(finding).collect();
+        let numbered = descriptions.into_iter().enumerate();
+        let findings: Vec<_> = numbered.map(|(index, it)| it.applied_to(finding(index))).collect();
         let labels = Labels::new(findings.iter().map(|it| it.subject.as_str()));
 
         let lines = FindingLine::list(&findings, &labels);

@@ -59,8 +59,7 @@ fn has_problem(job: &v1::JobInfo) -> bool {
 }
 
 fn job(job: &v1::JobInfo, labels: &Labels) -> Job {
-    // Version 0.1.1 knows only the lock and the last run.
-    let name = if job.name.is_empty() { &job.lock } else { &job.name };
+    // A list of jobs has only the last run of each.
     let history = if job.history.is_empty() { job.last.as_slice() } else { &job.history };
 
     let schedule = match job.period_ms {
@@ -72,7 +71,7 @@ fn job(job: &v1::JobInfo, labels: &Labels) -> Job {
     let (state, level) = state(job);
 
     Job {
-        name: name.clone(),
+        name: job.name.clone(),
         lock: job.lock.clone(),
         schedule,
         state,

@@ -121,6 +121,10 @@ impl Waiting {
     }
 
     fn status(&self) -> v1::StatusResponse {
+        let outside = Some(v1::Doubt { reason: v1::Reason::Outside.into(), wait_ms: None });
+        let readiness =
+            v1::Readiness { service: outside, retain: outside, values: outside, group: outside, position: 0 };
+
         v1::StatusResponse {
             node: self.name.to_string(),
             listen: self.listen.to_string(),
@@ -128,6 +132,7 @@ impl Waiting {
             clock_ns: boot::nanos(boot::now()),
             holds: Some(v1::HoldsStatus::default()),
             features: Some(v1::Features::default()),
+            readiness: Some(readiness),
             ..<_>::default()
         }
     }

@@ -6,7 +6,7 @@ use super::{Listing, names_difference};
 use roundelay::{Name, Profile};
 use roundelay_program::{files::Peers, output::first_names};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     mem,
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
@@ -19,12 +19,10 @@ const STRANGERS_MAX: usize = 256;
 /// The program and the list of this peer.
 #[derive(Debug)]
 pub(crate) struct Exercise {
-    pub(super) program: &'static str,
+    program: &'static str,
     /// The names that all peers have to list, or none if their lists may differ.
     list: Vec<String>,
     strangers: Mutex<BTreeMap<String, Stranger>>,
-    /// The listed peers that have sent no profile. Up to version 0.1.3, they get a link whatever they run.
-    older: Mutex<BTreeSet<Name>>,
 }
 
 #[derive(Debug)]
@@ -44,7 +42,7 @@ enum Mismatch {
 impl Exercise {
     /// A program that works with different lists.
     pub(crate) fn new(program: &'static str) -> Self {
-        Self { program, list: Vec::new(), strangers: Mutex::default(), older: Mutex::default() }
+        Self { program, list: Vec::new(), strangers: Mutex::default() }
     }
 
     /// A program that creates a group from its list. A group in a data directory outlasts changes of the list.
@@ -105,10 +103,6 @@ impl Exercise {
         names_difference(&self.list, &list).map(Mismatch::List)
     }
 
-    pub(super) fn older(&self) -> MutexGuard<'_, BTreeSet<Name>> {
-        self.older.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn strangers(&self) -> MutexGuard<'_, BTreeMap<String, Stranger>> {
         self.strangers.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -120,12 +114,6 @@ impl Profile for Exercise {
     }
 
     fn accepts(&self, peer: &Name, text: &str) -> bool {
-        if text.is_empty() && self.list.iter().any(|name| name == peer.as_str()) {
-            self.older().insert(peer.clone());
-        } else {
-            self.older().remove(peer);
-        }
-
         let mut strangers = self.strangers();
         let before = strangers.remove(peer.as_str());
         let Some(mismatch) = self.compare(text) else { return true };

@@ -94,18 +94,6 @@ impl Waiting {
         Self { due: Timer::after(FIRST_CHECK), exercise, line: String::new(), age: 0 }
     }
 
-    /// The connected peers whose version does not say which program they run.
-    pub(crate) fn older(&self, monitor: &Monitor) -> Vec<String> {
-        let older = self.exercise.older();
-        older.iter().filter(|name| monitor.book.is_up(name.id())).map(ToString::to_string).collect()
-    }
-
-    /// The likely cause if a start takes long although all peers are connected.
-    pub(crate) fn for_older(&self, monitor: &Monitor) -> Option<Wait> {
-        let rest = format!(" (older version), which may not be running {}", self.exercise.program);
-        Wait::for_peers(self.older(monitor), &rest)
-    }
-
     pub(crate) async fn show(&mut self, wait: Option<Wait>, console: &Console) {
         for text in self.exercise.news() {
             console.output.error(text).await;

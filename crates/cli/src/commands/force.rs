@@ -2,7 +2,6 @@
 
 use super::calls::{self, response, use_agent, with_output};
 use crate::{args::client::Force, report::RECOVERED};
-use anyhow::Context as _;
 use roundelay_client::{
     api::v1::{self, member::State},
     connection::Agent,
@@ -80,12 +79,6 @@ async fn pause(output: &Output) {
 
 async fn recover(agent: &Agent, args: &Force, output: &Output) -> anyhow::Result<()> {
     let Force { dead, anyway, fence_above, .. } = args;
-    if fence_above.is_some() {
-        // An agent of an earlier version would ignore the flag. It lacks this call, too.
-        let reply = agent.calls.clone().last_view(v1::LastViewRequest {}).await;
-        response(agent, reply).context("cannot use --fence-above")?;
-    }
-
     let request = v1::ForceRequest {
         dead: dead.clone(),
         anyway: *anyway,

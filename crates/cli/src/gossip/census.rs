@@ -14,8 +14,7 @@ const TOPIC: &str = "roundelay.nodes";
 /// How long answers may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A question and an answer are these texts, followed by the number of the question. They are
-/// readable because older versions print them like any rumor.
+/// A question and an answer are these texts, followed by the number of the question.
 const QUESTION: &str = "which nodes are there? #";
 const ANSWER: &str = "this node is there #";
 

@@ -27,23 +27,15 @@ impl Starter {
         }
     }
 
-    /// Handles the words after `/start`, and returns the answer. The `older` peers would refuse the start.
+    /// Handles the words after `/start`, and returns the answer.
     pub(super) async fn on_command(
         &mut self,
         words: &str,
-        older: &[String],
         console: &Console,
     ) -> Result<String, String> {
         let ("without" | "", names) = split_command(words.trim()) else {
             return Err("write /start without NAMES".into());
         };
-        if !older.is_empty() {
-            let older = join_with_and(older);
-            return Err(format!(
-                "an older version starts only with all peers; upgrade or stop {older}"
-            ));
-        }
-
         let named = self.without.parse(names, console).await?;
 
         let (left_out, awaited): (Vec<Name>, Vec<Name>) =

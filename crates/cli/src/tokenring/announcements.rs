@@ -19,11 +19,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Announcement {
-    /// The names in the file of the sender, in their order.
-    File(Vec<String>),
     Lock(LockState),
     /// The names and addresses in the file of the sender.
-    Addresses(Listing),
+    File(Listing),
 }
 
 /// The name of another node, and how its file differs from the local one.
@@ -52,10 +50,8 @@ pub(super) struct Announcements {
 
 impl Announcements {
     pub(super) fn new(node: &Node, rumors: Rumors, file: Listing) -> Self {
-        // The names are sent separately, because older versions do not understand addresses.
-        let waiting = [Announcement::File(file.names()), Announcement::Addresses(file.clone())];
         let node = node.clone();
-        let waiting = waiting.into();
+        let waiting = [Announcement::File(file.clone())].into();
         Self { node, rumors, file, locks: BTreeMap::new(), waiting, sending: None }
     }
 
@@ -87,12 +83,12 @@ impl Announcements {
         let rumor = rumor.ok().filter(|rumor| rumor.topic.as_str() == TOPIC)?;
         // Ignores announcements of newer versions.
         match serde_json::from_slice(&rumor.payload).ok()? {
-            Announcement::File(names) => {
-                let what = names_difference(&self.file.names(), &names)?;
-                Some((rumor.origin, what + ". The ring starts only if all files are the same"))
-            }
-            Announcement::Addresses(file) => {
-                Some((rumor.origin, self.file.address_difference(&file)?))
+            Announcement::File(file) => {
+                let difference = match names_difference(&self.file.names(), &file.names()) {
+                    Some(what) => what + ". The ring starts only if all files are the same",
+                    None => self.file.address_difference(&file)?,
+                };
+                Some((rumor.origin, difference))
             }
             Announcement::Lock(lock) => {
                 let known = self.locks.entry(rumor.origin).or_insert((rumor.sequence, lock));

@@ -264,7 +264,6 @@ impl Connection {
             let answer = ready!(self.answers.poll_frame(self.io.stream(), ANSWER_BYTES_MAX, cx));
             self.answered = true;
 
-            let is_empty = matches!(&answer, Ok(Some(answer)) if answer.is_empty());
             match answer.map(|answer| answer.map(Answer::decode)) {
                 // After a write has reported a reset, reading finds only the end of the stream.
                 Ok(None) => {
@@ -276,7 +275,6 @@ impl Connection {
                 Ok(Some(Ok(Answer { kind: Some(Kind::Pings(count)) }))) => {
                     pacer.on_count(count, now);
                 }
-                Ok(Some(Ok(_))) if is_empty => pacer.on_empty_answer(),
                 // Only a newer version understands this answer.
                 Ok(Some(Ok(_))) => {}
                 Ok(Some(Err(_))) | Err(FrameError::TooLarge(_)) => {

@@ -21,7 +21,6 @@ const STEP_MAX: u64 = 128 << 10;
 pub(super) struct Pacer {
     /// How long bulk data may delay an urgent message.
     delay_max: Duration,
-    peer: Peer,
     window: u64,
     sent: u64,
     /// The amount that was sent before the last ping.
@@ -35,16 +34,6 @@ pub(super) struct Pacer {
     /// The round trip without bulk data.
     shortest: Duration,
     latest: Duration,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Peer {
-    /// The peer has not answered yet.
-    Unknown,
-    /// The peer counts pings, and joins slices.
-    Counting,
-    /// The peer runs a version that may skip answers, so it gets no window and no slices.
-    Older,
 }
 
 /// The amount that the peer has read, and when this node learned it.
@@ -66,7 +55,6 @@ impl Pacer {
     pub(super) fn new(delay_max: Duration) -> Self {
         Self {
             delay_max,
-            peer: Peer::Unknown,
             window: WINDOW_FIRST,
             sent: 0,
             pinged: 0,
@@ -81,12 +69,12 @@ impl Pacer {
 
     /// Returns whether more bulk data may be sent.
     pub(super) fn is_open(&self) -> bool {
-        self.peer == Peer::Older || self.sent - self.read.bytes < self.window
+        self.sent - self.read.bytes < self.window
     }
 
     /// Returns how much bulk data may be sent at once.
     pub(super) fn slice_bytes(&self) -> usize {
-        if self.peer == Peer::Counting { self.step() as usize } else { usize::MAX }
+        self.step() as usize
     }
 
     /// Returns the last measured round trip, including the time behind bulk data.
@@ -111,18 +99,10 @@ impl Pacer {
         }
 
         self.pinged = self.sent;
-        if self.peer != Peer::Older {
-            let is_alone = is_probe && self.pings.is_empty();
-            self.pings.push_back(Ping { at: now, sent: self.sent, read: self.read, is_alone });
-        }
+        let is_alone = is_probe && self.pings.is_empty();
+        self.pings.push_back(Ping { at: now, sent: self.sent, read: self.read, is_alone });
 
         true
-    }
-
-    /// Takes an answer without a count.
-    pub(super) fn on_empty_answer(&mut self) {
-        self.peer = Peer::Older;
-        self.pings.clear();
     }
 
     /// Takes the number of pings that the peer has read.
@@ -130,7 +110,6 @@ impl Pacer {
         let new = count.saturating_sub(self.answered).min(self.pings.len() as u64);
         let Some(ping) = self.pings.drain(..new as usize).next_back() else { return };
 
-        self.peer = Peer::Counting;
         self.answered += new;
         self.read = ReadMark { bytes: ping.sent, at: now };
         self.latest = now.since(ping.at);
@@ -156,7 +135,7 @@ impl Pacer {
     }
 
     fn step(&self) -> u64 {
-        if self.peer == Peer::Older { STEP_MAX / 2 } else { STEP_MAX.min(self.window / STEPS) }
+        STEP_MAX.min(self.window / STEPS)
     }
 }
 
@@ -216,18 +195,6 @@ mod tests {
             let (used, wait) = transfer(&mut pacer, start, rate, Duration::from_millis(50));
             assert!(used > 0.85 && wait < DELAY_MAX * 3 / 2, "{rate} B/s: {used}, {wait:?}");
         }
-    }
-
-    #[test]
-    fn older_peer_gets_pings_but_no_window_and_no_slices() {
-        let mut pacer = Pacer::new(DELAY_MAX);
-        assert!(pacer.take_ping(Time::ZERO));
-        assert_eq!(pacer.slice_bytes(), usize::MAX);
-
-        pacer.on_empty_answer();
-        pacer.on_sent(100 << 20);
-        assert!(pacer.is_open() && pacer.take_ping(Time::ZERO) && pacer.pings.is_empty());
-        assert_eq!(pacer.slice_bytes(), usize::MAX);
     }
 
     #[test]

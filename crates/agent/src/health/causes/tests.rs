@@ -1,6 +1,5 @@
 use super::*;
 use crate::health::{checks::check_all, evidence::Facts, probe::Probe, summary::summarize};
-use roundelay_client::api::versions;
 use v1::member::State;
 
 /// The facts of the agent a. Each letter names a node.
@@ -116,7 +115,7 @@ fn separate_faults_keep_their_remedies() {
 }
 
 #[test]
-fn headlines_equal_those_that_are_cut_from_the_text() {
+fn findings_have_all_their_parts() {
     let inside = facts("ab", "b", true);
     let alone = facts("abc", "", false);
     let cases = [
@@ -129,8 +128,7 @@ fn headlines_equal_those_that_are_cut_from_the_text() {
 
     for (facts, b, c) in cases {
         for finding in check_all(facts, &[("b".into(), b), ("c".into(), c)].into(), true) {
-            let released = Finding { headline: String::new(), ..finding.clone() };
-            assert_eq!(finding.headline, versions::headline(&released));
+            assert!(!finding.headline.is_empty(), "{finding:?}");
             assert!(finding.text.starts_with(&finding.observation), "{finding:?}");
             assert!(finding.text.ends_with(&finding.remedy), "{finding:?}");
         }

@@ -78,10 +78,7 @@ export class Group {
 
   #delivered(member, message, now) {
     let known = this.positions.get(message.position);
-    // The sender may differ: an earlier version names the member that an observer has used.
-    // It also shows binary messages as text.
-    const isText = known && !/[\0\ufffd]/.test(known.text + message.text);
-    if (known && (known.time !== message.time || known.sequence !== message.sequence || (isText && known.text !== message.text))) {
+    if (known && (known.time !== message.time || known.sequence !== message.sequence || known.text !== message.text)) {
       // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];

@@ -8,7 +8,7 @@ use crate::{
 use bytes::Bytes;
 use roundelay::{
     NodeId, View,
-    core::{multicast, node::Status, tokenring},
+    core::{multicast, stack::Status, tokenring},
     holds::Hold,
 };
 use roundelay_program::output::PeerState;

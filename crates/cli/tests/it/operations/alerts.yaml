@@ -101,6 +101,7 @@ tests:
     input_series:
       - {series: 'roundelay_view_number{instance="web1"}', values: 3x300}
       - {series: 'roundelay_lock_waiters{instance="web1"}', values: 1x180 2x120}
+      - {series: 'roundelay_lock_standbys{instance="web1"}', values: 0x300}
       - {series: 'roundelay_job_waiters{instance="web1"}', values: 1x300}
       - {series: 'roundelay_lock_wait_seconds_count{instance="web1"}', values: 5x300}
       - {series: 'roundelay_lock_hold_seconds_count{instance="web1"}', values: 5x300}
@@ -134,17 +135,14 @@ tests:
       - {expr: *firing, eval_time: 59m, exp_samples: []}
       - {expr: *firing, eval_time: 95m, exp_samples: [{labels: '{alertname="RoundelayProblem"}', value: 1}]}
 
-  - name: a schedule is overdue by its own time, and a job of version 0.1.1 after two periods
+  - name: a schedule is overdue by its own time
     interval: 1m
     input_series:
       - {series: 'roundelay_view_number{instance="web1"}', values: 3x30}
-      - {series: 'roundelay_job_period_seconds{lock="new"}', values: 60x30}
-      - {series: 'roundelay_job_last_success_timestamp_seconds{lock="new"}', values: 0x30}
-      - {series: 'roundelay_job_overdue_timestamp_seconds{lock="new"}', values: 600x30}
-      - {series: 'roundelay_job_paused{lock="new"}', values: 0x30}
-      - {series: 'roundelay_job_period_seconds{lock="old"}', values: 600x30}
-      - {series: 'roundelay_job_last_success_timestamp_seconds{lock="old"}', values: 0x30}
+      - {series: 'roundelay_job_period_seconds{lock="backup"}', values: 60x30}
+      - {series: 'roundelay_job_last_success_timestamp_seconds{lock="backup"}', values: 0x30}
+      - {series: 'roundelay_job_overdue_timestamp_seconds{lock="backup"}', values: 600x30}
+      - {series: 'roundelay_job_paused{lock="backup"}', values: 0x30}
     promql_expr_test:
       - {expr: *firing, eval_time: 9m, exp_samples: []}
       - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="RoundelayJobOverdue"}', value: 1}]}
-      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="RoundelayJobOverdue"}', value: 2}]}
