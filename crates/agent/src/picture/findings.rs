@@ -86,7 +86,9 @@ mod tests {
         };
         let descriptions = [
             unreachable("10.9.0.0:7464"),
-            obstacle("gone; the group works without it (no route; really). If it is lost: roundelay forget"),
+            obstacle(
+                "gone; the group works without it (no route; really). If it is lost: roundelay forget",
+            ),
             unreachable("[::2]:7464"),
             unreachable("10.9.0.3:7464"),
             observed("cannot reach ip-10-9-0-1.ec2.internal"),

@@ -122,8 +122,13 @@ impl Waiting {
 
     fn status(&self) -> v1::StatusResponse {
         let outside = Some(v1::Doubt { reason: v1::Reason::Outside.into(), wait_ms: None });
-        let readiness =
-            v1::Readiness { service: outside, retain: outside, values: outside, group: outside, position: 0 };
+        let readiness = v1::Readiness {
+            service: outside,
+            retain: outside,
+            values: outside,
+            group: outside,
+            position: 0,
+        };
 
         v1::StatusResponse {
             node: self.name.to_string(),

@@ -5,11 +5,7 @@ use crate::{
     args::client::Doctor,
     report::{Answer, Finding},
 };
-use roundelay_client::{
-    api::v1,
-    connection::Agent,
-    waits::Awaited,
-};
+use roundelay_client::{api::v1, connection::Agent, waits::Awaited};
 use roundelay_program::output::Output;
 use std::{process::ExitCode, time::Duration};
 use tokio::time::timeout;

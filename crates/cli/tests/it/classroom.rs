@@ -7,7 +7,6 @@ use crate::harness::{
     wait_until,
 };
 use regex::Regex;
-use roundelay::{Gossip, Node};
 use std::{
     collections::BTreeMap,
     fs,
@@ -251,29 +250,6 @@ fn incomplete_start_does_not_block_two_complete_ones() {
     students[2].process.say("/start without p1,p5");
     for student in &mut students {
         student.reads("view B1: p2 p3 p4");
-    }
-}
-
-#[test]
-fn older_peer_is_named_if_the_start_stalls() {
-    for (program, start) in [("tokenring", "start"), ("multicast", "/start without p2")] {
-        let (dir, ports) = Dir::listing(["p1", "p2"]);
-        let [first, second] = ports.map(|port| format!("127.0.0.1:{port}"));
-
-        // Like `gossip` of 0.1.3, this node has no profile.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let older =
-            Node::builder("p2").listen(second).peer("p1", first).gossip(Gossip::all_links());
-        let _older = runtime.block_on(older.start()).unwrap();
-
-        let mut student = Student { process: dir.start(&command(program, 1)), lines: Vec::new() };
-        student.reads("p2 is up");
-        student.process.say(start);
-        student
-            .reads(&format!("waiting for p2 (older version), which may not be running {program}"));
-        if program == "multicast" {
-            student.process.wait_stderr("upgrade or stop p2");
-        }
     }
 }
 

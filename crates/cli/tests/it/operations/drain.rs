@@ -16,9 +16,8 @@ fn restart_does_not_wait_for_a_hold() {
 }
 
 #[test]
-fn ordinary_lock_survives_rolling_restart() {
+fn command_survives_rolling_restart() {
     let mut group = trio();
-    group.ok(0, "holds off");
     let line = format!("lock backup -- sh -c {UNTIL_GO}; '{PROGRAM}' lock inner -- echo complete");
     let mut backup = start_command(&group, 2, &line);
     group.ok(2, "lock other -- true");
@@ -26,7 +25,7 @@ fn ordinary_lock_survives_rolling_restart() {
         group.run(index, "leave --drain 1h30m").prints(0, "has left");
         rejoin(&mut group, index);
     }
-    group[2].signal("TERM");
+    let _leave = group.spawn(2, "leave --drain 1h --keep-vote");
     assert_eq!(group[2].wait_for("draining")["locks"][0], "backup");
     group.wait_output(0, "locks", "web3 is draining");
     group.run(0, "doctor").prints(1, "web3: draining");
@@ -58,13 +57,12 @@ fn drain_ends_at_its_limit() {
 #[test]
 fn observer_avoids_draining_member() {
     let mut group = trio();
-    group.ok(0, "holds off");
     group.observe(3);
     group.wait_output(3, "status", "observer through");
     let status = group.ok(3, "status");
     let used = (0..3).find(|index| status.contains(&format!("through web{}", index + 1))).unwrap();
     let mut backup = group.hold(used, "backup");
-    group[used].signal("TERM");
+    let _leave = group.spawn(used, "leave --drain 1h");
     group[used].wait_for("draining");
     group.run(3, "lock other -- echo granted").prints(0, "granted");
     backup.release();

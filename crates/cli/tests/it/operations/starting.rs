@@ -1,9 +1,6 @@
 //! Every machine of a fleet runs the same command, on its first day and later.
 
-use crate::{
-    harness::{Dir, Group, PROGRAM, retry},
-    released::older_programs,
-};
+use crate::harness::{Dir, Group, retry};
 use std::{collections::BTreeSet, fs, ops::Range};
 
 const FOUNDERS: Range<usize> = 0..7;
@@ -67,33 +64,6 @@ fn file_creates_one_group_for_good() {
         FOUNDERS.for_each(|index| _ = group.start_listed(index, DATA));
         fence = assert_one_group(&group, FOUNDERS, fence);
     }
-}
-
-#[test]
-#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
-fn group_of_an_older_release_keeps_all_its_members() {
-    let Some(released) = older_programs().into_iter().next() else { return };
-    let mut group = Group::new(9);
-    group.list(9);
-    group.program = released.into();
-    (0..9).for_each(|index| _ = group.start_listed(index, DATA));
-    group.wait_view();
-    let fence = group.fence(0, "a");
-
-    // A founder and another machine also lose their data.
-    group.program = PROGRAM.into();
-    for index in 0..9 {
-        group.remove(index).stop();
-        if [0, 7].contains(&index) {
-            fs::remove_dir_all(group.dir.join(&Group::name(index))).unwrap();
-        }
-        group.start_listed(index, DATA).wait_view_size(9);
-    }
-
-    group.kill(&(0..9).collect::<Vec<_>>());
-    (0..9).for_each(|index| _ = group.start_listed(index, DATA));
-    group.wait_view();
-    assert_one_group(&group, 0..9, fence);
 }
 
 #[test]

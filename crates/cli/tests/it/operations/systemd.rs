@@ -1,6 +1,9 @@
 //! Notifications to a service manager through `sd_notify`.
 
-use crate::harness::{Group, Process, SOON, assert_contains};
+use crate::harness::{
+    Group, Process, SOON, assert_contains,
+    calls::{Client, connect},
+};
 use std::os::unix::net::UnixDatagram;
 
 const WATCHDOG: (&str, &str) = ("WATCHDOG_USEC", "200000");
@@ -81,17 +84,17 @@ fn service_manager_is_notified() {
     agent.finish().reports(0, "f.toml:1:9: ").reports(0, "the agent keeps its current ones");
 }
 
-#[test]
-fn drain_extends_the_time_to_stop() {
+#[tokio::test]
+async fn drain_extends_the_time_to_stop() {
     let group = Group::new(1);
     let (manager, mut agent) = Manager::start(&group, "--data-dir $NAME --drain 6h", &[]);
     // A restart would not wait for a lock that has become a hold.
-    group.wait_ok(0, "holds off");
-    let mut holder = group.hold(0, "x");
+    let mut holder = Client::new(connect(group.ports[0]).await, "x").await;
+    holder.granted().await;
     agent.signal("TERM");
     let extension = manager.wait_for("EXTEND_TIMEOUT_USEC=");
     let micros: u64 = extension.trim().split_once('=').unwrap().1.parse().unwrap();
     assert!(micros > 6 * 3_600_000_000, "{extension}");
-    holder.release();
+    holder.release().await;
     agent.expect_exit(0);
 }

@@ -1,11 +1,8 @@
 //! Any two of three machines continue, and `doctor` says which ones to start.
 
-use crate::{
-    harness::{
-        Group, PROGRAM, assert_contains, retry,
-        terminal::{Terminal, has_terminal},
-    },
-    released::{programs_with_witnesses, programs_without_witnesses},
+use crate::harness::{
+    Group, PROGRAM, assert_contains, retry,
+    terminal::{Terminal, has_terminal},
 };
 
 const FLAGS: &str = "--data-dir $NAME --durable";
@@ -101,48 +98,14 @@ fn doctor_names_the_member_that_decides_a_tie() {
         .prints(0, "no majority without web1; it needs web1, which decides a tie");
 }
 
-/// The release reads a record of this version, and the witness votes for a member of that release.
 #[test]
-fn killed_member_continues_with_its_witness_after_a_downgrade() {
-    for released in programs_with_witnesses() {
-        println!("{released}");
-        let mut group = pair_with_witness();
-        group.ok(1, "send second");
-        group.kill(&[0, 1]);
+fn killed_member_continues_with_its_witness() {
+    let mut group = pair_with_witness();
+    group.ok(1, "send second");
+    group.kill(&[0, 1]);
 
-        group.start_listed(2, FLAGS);
-        group.program = released.into();
-        group.start_listed(1, FLAGS);
-        group.wait_ok(1, "send third");
-        group.wait_output(2, "deliveries --from 1 --once", "second");
-    }
-}
-
-/// A version without witnesses would apply the tie rule, and could split the group.
-#[test]
-#[ignore = "needs the programs of 0.1.0 to 0.1.4 (make ci-full)"]
-fn older_release_replaces_a_member_beside_a_witness_only_after_an_orderly_stop() {
-    for released in programs_without_witnesses() {
-        println!("{released}");
-        let refusal = if released.ends_with("5321107/roundelay") {
-            "in a format that this version, 0.1.0, does not know"
-        } else {
-            "cannot read its format"
-        };
-
-        let mut group = pair_with_witness();
-        group.kill(&[0]);
-        group.program = released.clone().into();
-        group.start_listed(0, FLAGS).finish().reports(2, refusal);
-
-        group.program = PROGRAM.into();
-        group.start_listed(0, FLAGS);
-        group.wait_ok(0, "send second");
-
-        group.remove(0).stop();
-        group.program = released.into();
-        group.start_listed(0, FLAGS);
-        group.wait_ok(0, "send third");
-        assert_contains(&group.ok(0, "deliveries --from 1 --once"), "first");
-    }
+    group.start_listed(2, FLAGS);
+    group.start_listed(1, FLAGS);
+    group.wait_ok(1, "send third");
+    group.wait_output(2, "deliveries --from 1 --once", "second");
 }

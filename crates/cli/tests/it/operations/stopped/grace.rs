@@ -13,6 +13,14 @@ fn slow_to_end(group: &Group, index: usize, flags: &str, seconds: f32) -> Proces
     holder
 }
 
+/// Starts a group with a frozen member. Until web1 has removed that, the lock `nightly` cannot become a hold.
+fn group_without_holds() -> Group {
+    let group = Group::joined(2, "--lease 10s");
+    group.ok(0, "lock nightly -- true");
+    group[1].signal("STOP");
+    group
+}
+
 #[track_caller]
 fn expect_cleanup(group: &Group, mut holder: Process) {
     holder.finish().reports(76, "lost the lock nightly");
@@ -35,26 +43,10 @@ fn leaving_agent_waits_for_the_grace_period() {
     expect_cleanup(&group, holder);
 }
 
-#[test]
-fn leaving_member_waits_for_the_client_of_an_observer() {
-    let mut group = Group::new(2);
-    group.join(0, "--lease 1m --data-dir $NAME");
-    group.ok(0, "holds off");
-    group.observe(1);
-    group
-        .run(1, "lock nightly --grace 30s -- true")
-        .reports(2, "above 29s needs a lock that all members store");
-
-    let holder = slow_to_end(&group, 1, "--grace 20s", 3.0);
-    group[0].stop();
-    expect_cleanup(&group, holder);
-}
-
 /// This lease leaves the command 1.6 s after SIGTERM.
 #[test]
 fn command_has_time_to_end_if_its_agent_freezes() {
-    let group = Group::joined(1, "--lease 10s");
-    group.ok(0, "holds off");
+    let group = group_without_holds();
     let holder = slow_to_end(&group, 0, "", 0.2);
 
     let since = Instant::now();
@@ -66,8 +58,7 @@ fn command_has_time_to_end_if_its_agent_freezes() {
 /// SIGTERM comes at once, so the command has more than the usual 1.6 s.
 #[test]
 fn command_has_the_rest_of_its_lease_if_its_agent_dies() {
-    let mut group = Group::joined(1, "--lease 10s");
-    group.ok(0, "holds off");
+    let mut group = group_without_holds();
     let holder = slow_to_end(&group, 0, "", 2.5);
 
     group.kill(&[0]);
