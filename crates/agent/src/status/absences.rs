@@ -7,8 +7,8 @@ use std::{collections::BTreeMap, time::Duration};
 /// A node that is gone stays in the member list for this time.
 const LISTED_FOR: Duration = Duration::from_hours(1);
 
-/// The former members that count as failed while they are down. The plan lists the absent members, too, but not those of
-/// earlier versions, and it does not say whether they have stopped in order.
+/// The former members that count as failed while they are down. The plan lists the absent members, too, but it does not
+/// say whether they have stopped in order.
 #[derive(Default)]
 pub(super) struct Vacancies {
     members: Vec<NodeId>,

@@ -2,7 +2,7 @@
 
 use roundelay::{
     Name, NodeId, PeerState,
-    core::{node::Status, stack::LastView},
+    core::stack::{LastView, Status},
 };
 use roundelay_client::api::{
     majority::{Voters, standing},

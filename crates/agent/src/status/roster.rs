@@ -7,7 +7,7 @@ use super::{
 use crate::{group::missing_nodes, join_list::JoinList};
 use roundelay::{
     InstanceId, MemberState, Name, Node, NodeId, PeerState,
-    core::{gossip::Member, node::Status, view::MEMBERS_MAX},
+    core::{gossip::Member, stack::Status, view::MEMBERS_MAX},
     roles::{Plan, SIZE_MIN, Storage, storage_of},
 };
 use roundelay_client::api::cursor::instance_bytes;
