@@ -7,6 +7,7 @@ pub mod grace;
 pub mod jobs;
 pub mod majority;
 pub mod obstacle;
+pub mod protocol;
 pub mod readiness;
 mod topics;
 pub mod versions;

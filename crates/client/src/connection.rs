@@ -7,6 +7,7 @@ use crate::{
     address::{Address, Endpoint, is_localhost, is_loopback},
     api::{
         ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
+        protocol::{self, Mismatch, PATH_PREFIX},
         v1::{self, agent_client::AgentClient},
     },
     explanation::{Explanation, Postponed},
@@ -40,7 +41,11 @@ use tokio::{
     net::UnixStream,
     time::{Instant, sleep, timeout, timeout_at},
 };
-use tonic::{Code, Status, body::Body, codegen::Service};
+use tonic::{
+    Code, Status,
+    body::Body,
+    codegen::{Service, StdError},
+};
 
 /// The time limit for a call that a working agent answers at once.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -201,6 +206,9 @@ impl Agent {
         let answer = Explanation::from(status);
 
         match Failure::of(status) {
+            _ if Mismatch::of(status).is_some() => {
+                Unsupported(answer.map(|it| format!("cannot use {address}: {it}"))).into()
+            }
             Failure::Unsupported => {
                 let reason = Explanation::either("command; check --agent", "call; check the address").map(|it| {
                     format!("{address} is not an agent, or its version does not support this {it}, or upgrade it")
@@ -367,7 +375,8 @@ fn handshake(
             }
         });
 
-        Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
+        let origin = Uri::try_from(format!("http://agent{PATH_PREFIX}")).expect("the URI is valid");
+        Ok(AgentClient::with_origin(Connection { calls }, origin)
             .max_decoding_message_size(ANSWER_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     })
@@ -381,14 +390,21 @@ pub struct Connection {
 
 impl Service<http::Request<Body>> for Connection {
     type Response = http::Response<hyper::body::Incoming>;
-    type Error = hyper::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, hyper::Error>> + Send>>;
+    type Error = StdError;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, StdError>> + Send>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), hyper::Error>> {
-        self.calls.poll_ready(cx)
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+        self.calls.poll_ready(cx).map_err(Into::into)
     }
 
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        Box::pin(self.calls.send_request(request))
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        protocol::mark_call(request.headers_mut());
+        let answer = self.calls.send_request(request);
+
+        Box::pin(async move {
+            let answer = answer.await?;
+            protocol::check_answer(answer.headers())?;
+            Ok(answer)
+        })
     }
 }

@@ -32,7 +32,7 @@ pub struct Explanation {
 #[error("{0}")]
 pub struct NoAgent(pub Explanation);
 
-/// The program at this address does not know the call, so waiting for it makes no sense.
+/// The program at this address does not know the call or speaks another protocol, so waiting for it makes no sense.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Unsupported(pub(crate) Explanation);

@@ -15,7 +15,7 @@ use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
 use roundelay_agent_core::readiness::Reaction;
 use roundelay_client::api::{
-    ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, refused, v1::agent_server::AgentServer,
+    ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, protocol, refused, v1::agent_server::AgentServer,
 };
 use std::{
     convert::Infallible,
@@ -69,7 +69,7 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
         let router = self.clone();
         let request = request.map(Body::new);
         if is_grpc(&request) {
-            router.answer_call(request).map(Ok).boxed()
+            router.answer_call(request).map(with_protocol).map(Ok).boxed()
         } else {
             router.answer_page(request).map(Ok).boxed()
         }
@@ -88,6 +88,10 @@ impl ConnectionRouter {
         if self.origin.caller < Caller::Member {
             let refusal = self.admission.refusal(self.origin);
             return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
+        }
+
+        if let Err(refusal) = protocol::accept_call(&mut request) {
+            return refusal.into_http();
         }
 
         if let Stage::Waiting(waiting) = self.wait_for(Stage::after_start).await {
@@ -167,6 +171,11 @@ fn is_grpc(request: &Request<Body>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
     request.version() == Version::HTTP_2
         && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
+fn with_protocol(mut answer: Response<Body>) -> Response<Body> {
+    protocol::mark_answer(answer.headers_mut());
+    answer
 }
 
 /// Marks errors of the gRPC library as refused. Such requests were too large, invalid or unknown,

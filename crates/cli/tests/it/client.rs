@@ -9,6 +9,7 @@ mod standby;
 
 mod errors;
 mod locks;
+mod protocol;
 mod waits;
 
 use crate::harness::{Group, secs, wait_until};

@@ -1,5 +1,6 @@
 //! The errors of calls: how an agent marks them, and how every caller reads them.
 
+use super::protocol::Mismatch;
 use std::fmt::Display;
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -21,7 +22,7 @@ pub enum Failure {
     Unknown(Code),
     /// The answer of the agent has not arrived, so the request may have been carried out.
     Disconnected,
-    /// The version of the agent does not know the call.
+    /// The other side does not know the call, or is an agent with another protocol. [`Mismatch::of`] tells these apart.
     Unsupported,
 }
 
@@ -30,6 +31,7 @@ impl Failure {
     pub fn of(error: &Status) -> Self {
         match (error.metadata().get(OUTCOME), error.code()) {
             (_, Code::Unimplemented) => Self::Unsupported,
+            _ if Mismatch::of(error).is_some() => Self::Unsupported,
             (None, _) => Self::Disconnected,
             (Some(outcome), code) if outcome != REFUSED => Self::Unknown(code),
             (Some(_), Code::Unavailable) => Self::RefusedForNow,
