@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
-use roundelay_core::{id::InstanceId, rules, time::Time};
+use roundelay_core::{id::InstanceId, time::Time};
 
 /// Senders wait this long for a new member. A member of the library, or one behind a firewall, never answers.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -21,11 +21,11 @@ struct Attempts {
 }
 
 impl IdSurvey {
-    /// Notes the other members of the current view. Earlier versions save no ids.
+    /// Notes the other members of the current view.
     pub fn on_members(&mut self, members: &[InstanceId], now: Time) {
         self.0.retain(|member, _| members.contains(member));
 
-        for member in members.iter().filter(|it| rules::known_to(**it) >= rules::DEPARTURES) {
+        for member in members {
             self.0.entry(*member).or_insert(Some(Attempts { first: now, next: now }));
         }
     }
@@ -59,13 +59,12 @@ mod tests {
 
     #[test]
     fn member_is_asked_until_it_answers() {
-        let member = rules::current(InstanceId(1));
-        let of_first_release = InstanceId(2);
+        let member = InstanceId(1);
         let at = |seconds| Time::ZERO + Duration::from_secs(seconds);
         let mut survey = IdSurvey::default();
 
         for second in [0, 1, 2, 3, 4, 5, 14, 20, 3600] {
-            survey.on_members(&[member, of_first_release], at(second));
+            survey.on_members(&[member], at(second));
             assert_eq!(survey.take_due(at(second)), [member]);
             assert_eq!(survey.take_due(at(second)), []);
             assert_eq!(survey.wait(at(second)).is_some(), second < 15);

@@ -152,8 +152,7 @@ impl Readiness {
 
         // The neighbours of a member include its majority. Those of an observer may all be cut off with it. Its calls
         // can reach a member again before any link of gossip does.
-        let has_source =
-            facts.path == Path::Own || progress.has_source || progress.has_member_without_values;
+        let has_source = facts.path == Path::Own || progress.has_source;
         self.is_stale |= !is_connected || !has_source || self.was_cut_off || was_paused;
 
         // All that the node knows about its neighbours may be from before the outage.
@@ -361,12 +360,10 @@ impl Readiness {
 
         // An agent that has caught up stays ready. Otherwise one publisher on a slow link would make all others unready.
         let Some(CatchUp { began, .. }) = self.catch_up else { return Ok(()) };
-        let Progress { is_informed, has_member_without_values, has_compared, lacks_since, .. } =
-            self.progress;
+        let Progress { is_informed, has_compared, lacks_since, .. } = self.progress;
         let has_resumed = began < self.resumes_until;
         let is_comparing = !has_compared && (has_resumed || facts.now.since(began) > LAG_MAX);
         let lacks_values = lacks_since.is_some() || self.progress.misses_values;
-        Reason::Behind
-            .when(!(is_informed || has_member_without_values) || lacks_values || is_comparing)
+        Reason::Behind.when(!is_informed || lacks_values || is_comparing)
     }
 }

@@ -103,8 +103,8 @@ pub struct Agent {
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = LeaseParser)]
     pub lease: Lease,
 
-    /// On SIGTERM, wait up to this time for commands whose locks cannot outlive the agent, such as beside a member of
-    /// an earlier version. Other commands go on without the agent [default: stop them immediately]
+    /// On SIGTERM, wait up to this time for commands whose locks cannot outlive the agent, such as those of gRPC
+    /// clients that ask for no hold. Other commands go on without the agent [default: stop them immediately]
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub drain: Option<Duration>,
 

@@ -167,7 +167,7 @@ impl GroupState {
     async fn wait_of(&self, member: &Name) -> Option<Duration> {
         match self.dial(member).await.ok()?.and_then(|member| member.status.answer.holds) {
             Some(holds) => holds.wait_ms.map(Duration::from_millis),
-            // An earlier version has no holds. Without a key, every restart would have to wait.
+            // Without a key, every restart would have to wait.
             None => Some(Duration::ZERO),
         }
     }

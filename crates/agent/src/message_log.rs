@@ -98,7 +98,7 @@ enum Entry {
 }
 
 impl GroupOfLog {
-    /// The group of a member, unless its version does not report that.
+    /// The group of a member, if it knows one.
     pub(crate) fn of_member(status: &v1::StatusResponse) -> Option<Self> {
         (status.group != 0).then(|| Self::new(status.group, status.view, status.origin))
     }

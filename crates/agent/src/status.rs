@@ -12,16 +12,12 @@ use crate::{
     group::GroupState,
     locks::{drain::Drain, holds::MemberHolds},
     message_log::MessageLog,
-    messages::repetition::member_without_ids,
 };
 use order_wait::order_wait;
 use roster::Roster;
 use roundelay::{Node, NodeId, PeerState, Time, core::stack};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
-use roundelay_client::{
-    api::{v1, versions::holds_status},
-    boot,
-};
+use roundelay_client::{api::v1, boot};
 use roundelay_program::output::OtherGroup;
 use roundelay_program::{Shutdown, files::Peer};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -100,7 +96,7 @@ impl StatusSource {
         let awaited = if view == 0 { awaited(&status) } else { &[] };
         let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };
         let order = status.order.as_ref().filter(|_| view > 0);
-        let send_ids = node.view().is_some() && member_without_ids(node).is_none();
+        let send_ids = node.view().is_some();
 
         let own = v1::StatusResponse {
             node: node.name().to_string(),
@@ -246,7 +242,7 @@ impl StatusSource {
 /// An observer reports the state of the group as its member sees it.
 fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::StatusResponse {
     v1::StatusResponse {
-        holds: Some(holds_status(&member)),
+        holds: member.holds,
         through: member.node,
         group: member.group,
         origin: member.origin,
@@ -257,7 +253,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,
-        features: Some(member.features.unwrap_or_default()),
+        features: member.features,
         joins_other: member.joins_other,
         strays: if own.strays.is_empty() { member.strays } else { own.strays },
         ..own

@@ -41,7 +41,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         _ if init::is_first_process() => init::run().await,
         Client::Lock(args) => holds::without_command(args).await,
         Client::Unlock(args) => unlock::run(args).await,
-        Client::Holds(args) => holds::switch(args).await,
+        Client::Holds(args) => holds::show(args).await,
         Client::Publish(args) => outgoing::publish(args).await,
         Client::Get(args) => get::run(args).await,
         Client::Set(args) => outgoing::set(args).await,

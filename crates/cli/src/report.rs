@@ -48,8 +48,6 @@ pub(crate) enum Answer {
     },
     /// Answers `holds`.
     Holds(HoldsLine),
-    /// `holds off` waits for this many holds, among them those of these locks.
-    HoldsRemain { count: u64, locks: Vec<String> },
     /// Answers `jobs`.
     Jobs { jobs: Vec<JobLine> },
     /// Answers `members`.
@@ -167,7 +165,6 @@ impl Printable for Answer {
                 locks::describe_locks(locks, silent, draining)
             }
             Self::Holds(holds) => holds.describe(),
-            Self::HoldsRemain { count, locks } => holds::describe_remaining(*count, locks),
             Self::Jobs { jobs } => jobs::describe(jobs),
             Self::Members(list) => list.describe(),
             Self::Size(size) => size.describe(),

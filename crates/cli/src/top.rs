@@ -13,6 +13,7 @@ use crate::{
     commands::{
         calls::{self, repeat_with_agent},
         doctor::diagnose,
+        jobs,
     },
     report::{AgentStatus, Answer, Detail, Finding, Listing, MemberList},
     screen::Screen,
@@ -28,7 +29,7 @@ use roundelay_client::{
     waits::Awaited,
 };
 use roundelay_program::{Shutdown, log, output::Output};
-use snapshot::{Snapshot, Work, has_group, read_jobs};
+use snapshot::{Snapshot, Work, has_group};
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
@@ -82,7 +83,7 @@ async fn print_jobs_and_problems(
     output: &Output,
     has_group: bool,
 ) -> anyhow::Result<()> {
-    let jobs = if has_group { read_jobs(agent).await? } else { Vec::new() };
+    let jobs = if has_group { jobs::list(agent, "").await? } else { Vec::new() };
     if !jobs.is_empty() {
         output.report(Answer::Jobs { jobs }).await;
     }

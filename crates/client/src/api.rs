@@ -10,7 +10,6 @@ pub mod obstacle;
 pub mod protocol;
 pub mod readiness;
 mod topics;
-pub mod versions;
 
 pub use errors::{
     Failure, OUTCOME, REFUSED, UNKNOWN, invalid, refused, unavailable, unknown, with_outcome,

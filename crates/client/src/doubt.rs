@@ -1,7 +1,5 @@
 //! Waits until an agent vouches for its answers, and tells the user if it does not.
 
-pub use crate::api::versions::doubt as doubt_of;
-
 use crate::{
     api::{
         readiness::Subject,
@@ -24,17 +22,19 @@ pub struct Warning {
     shown: Option<String>,
 }
 
-/// Returns the doubt that has come with some values or messages. Earlier versions have a part of it only in their status.
-pub async fn doubt_in(
-    catch_up: v1::CatchUp,
-    doubt: Option<v1::Doubt>,
-    link: &mut Link,
-) -> anyhow::Result<Option<Reason>> {
-    Ok(match doubt {
-        _ if catch_up != v1::CatchUp::Complete => Some(Reason::Behind),
-        Some(doubt) => Some(doubt.reason()),
-        None => doubt_of(&link.status().await?, Subject::Values),
-    })
+/// Returns the reason why an agent cannot vouch for an answer.
+pub fn doubt_of(agent: &v1::StatusResponse, subject: Subject) -> Option<Reason> {
+    let readiness = agent.readiness?;
+    let doubt = if subject == Subject::Values { readiness.values } else { readiness.group };
+    doubt.map(|doubt| doubt.reason())
+}
+
+/// Returns the doubt that has come with some values.
+pub(crate) fn doubt_in(page: &v1::ValuesResponse) -> Option<Reason> {
+    if page.catch_up() != v1::CatchUp::Complete {
+        return Some(Reason::Behind);
+    }
+    page.doubt.map(|doubt| doubt.reason())
 }
 
 impl Warning {

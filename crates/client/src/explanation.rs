@@ -1,10 +1,6 @@
 //! Errors, worded for their two kinds of readers: users of a command, and Rust programs.
 
-use crate::{
-    ErrorKind,
-    api::{Failure, versions},
-    retry::Retry,
-};
+use crate::{ErrorKind, api::Failure, retry::Retry};
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -194,7 +190,7 @@ impl From<&Status> for Explanation {
         let for_program = match status.metadata().get_bin(FOR_PROGRAM).map(MetadataValue::to_bytes)
         {
             Some(Ok(text)) => String::from_utf8_lossy(&text).into_owned(),
-            _ => versions::for_program(message),
+            _ => message.into(),
         };
         Self::either(message, for_program).with_kind(kind).after(status)
     }

@@ -7,7 +7,6 @@ use crate::{
     api::{
         readiness::Subject,
         v1::{self, delivery::Kind},
-        versions::current_position,
     },
     doubt::doubt_of,
 };
@@ -24,7 +23,7 @@ pub struct Group {
     pub id: u64,
     /// The number of recoveries without a quorum.
     pub epoch: u64,
-    /// The first group in its history. Version 0.1.2 neither writes nor reads this.
+    /// The first group in its history. Places of version 0.1.2 lack this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<u64>,
 }
@@ -41,7 +40,7 @@ pub struct Fingerprint {
 pub struct OrderPosition {
     pub group: Group,
     pub next: u64,
-    /// The last finished message, or the first unfinished one. Version 0.1.1 neither writes nor reads this.
+    /// The last finished message, or the first unfinished one. Places of version 0.1.1 lack this.
     #[serde(rename = "landmark", default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<Fingerprint>,
 }
@@ -202,7 +201,7 @@ impl Reader {
 
         let mut group = Group::new(status.group, status.view / EPOCH_VIEWS, status.origin);
         match self.group {
-            // An agent of an earlier version does not report the origin.
+            // The agent may not know the origin.
             Some(old) if group.continues(old) => group.origin = group.origin.or(old.origin),
             Some(_) if self.was_reached => {
                 self.restart();
@@ -278,6 +277,11 @@ impl Reader {
 /// The last position that the group of an agent is known to have.
 fn length(status: &v1::StatusResponse) -> u64 {
     current_position(status).max(status.position).max(status.stable)
+}
+
+/// Returns the last position that the group of an agent is known to have.
+pub(crate) fn current_position(agent: &v1::StatusResponse) -> u64 {
+    agent.readiness.unwrap_or_default().position
 }
 
 #[cfg(test)]

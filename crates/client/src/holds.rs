@@ -1,28 +1,22 @@
 //! Renews, releases and breaks locks that this process does not hold.
 
 use crate::{
-    api::{Failure, Reply, v1, versions},
+    api::{Failure, Reply, v1},
     calls::limited_call,
     connection::{Agent, Client, Misconfigured},
-    explanation::{Explanation, Lost, Postponed},
+    explanation::{Lost, Postponed},
     link::{Link, Policy, Retry, may_take_effect},
 };
 use std::mem;
 use tonic::{Code, Response, Status};
 
 /// One call that changes a lock.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct LockChange {
-    /// The name of the call for a user whose agent is too old for it.
-    feature: &'static str,
     is_uncertain: bool,
 }
 
 impl LockChange {
-    pub fn named(feature: &'static str) -> Self {
-        Self { feature, is_uncertain: false }
-    }
-
     /// Whether an attempt may have taken effect, although the call has no answer.
     pub(crate) fn is_uncertain(&self) -> bool {
         self.is_uncertain
@@ -61,12 +55,7 @@ impl LockChange {
         link: &mut Link,
         request: &v1::BreakRequest,
     ) -> anyhow::Result<v1::BreakResponse> {
-        let call = |mut calls: Client, _| async move {
-            match request.holder {
-                Some(_) => calls.break_holder(request.clone()).await,
-                None => calls.r#break(request.clone()).await,
-            }
-        };
+        let call = |mut calls: Client, _| async move { calls.r#break(request.clone()).await };
         // A repetition could stop the next holder.
         self.run(link, Some(Retry::Never), call).await
     }
@@ -96,7 +85,8 @@ impl LockChange {
         link: &mut Link,
         call: &impl Fn(Client, bool) -> F,
     ) -> anyhow::Result<T> {
-        require_holds(&link.status_for_locks(v1::StatusRequest::default()).await?, self.feature)?;
+        // This finds a connection that has ended, on which the call would have an unknown outcome.
+        link.greet(v1::StatusRequest::default()).await?;
 
         let was_uncertain = mem::replace(&mut self.is_uncertain, true);
         let answer =
@@ -110,17 +100,6 @@ impl LockChange {
     }
 }
 
-/// Fails if the version of an agent lacks holds, and so `feature`.
-pub fn require_holds(status: &v1::StatusResponse, feature: &str) -> Result<(), Misconfigured> {
-    let node = &status.node;
-    if versions::lacks_holds(status) {
-        let reason =
-            format!("{node} runs a version that does not know {feature}; upgrade it first");
-        return Err(Misconfigured::new(reason));
-    }
-    Ok(())
-}
-
 /// Converts the error of a call about holds.
 pub fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
     match Failure::of(status) {
@@ -128,13 +107,6 @@ pub fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
         Failure::Refused(Code::NotFound | Code::Aborted) => Lost(status.into()).into(),
         Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => {
             Misconfigured(status.into()).into()
-        }
-        Failure::Unsupported => {
-            let reason = format!(
-                "the agent at {}, or the member that it uses, runs a version that cannot do this; upgrade it first",
-                agent.address
-            );
-            Misconfigured(Explanation::from(reason).after(status)).into()
         }
         _ => agent.explain(status),
     }

@@ -8,7 +8,7 @@ pub use crate::{
 };
 
 use crate::{
-    api::{Failure, v1, versions},
+    api::{Failure, v1},
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::{Explanation, MAY_TAKE_EFFECT},
@@ -239,23 +239,11 @@ impl Link {
         self.greet(v1::StatusRequest { local: true }).await
     }
 
-    /// The status before a call about a lock. Leaves a shared connection that a cancelled call could close with all its
-    /// locks.
-    pub(crate) async fn status_for_locks(
+    /// Reads the status. A brief patience does not wait for an agent that is frozen from the start.
+    pub(crate) async fn greet(
         &mut self,
         request: v1::StatusRequest,
     ) -> anyhow::Result<v1::StatusResponse> {
-        let status = self.greet(request).await?;
-        if self.connector.is_shared() && versions::limits_cancellations(&status) {
-            self.connector = self.connector.target.clone().into();
-            self.agent = self.connector.reach(self.patience).await?;
-            return self.greet(request).await;
-        }
-        Ok(status)
-    }
-
-    /// Reads the status. A brief patience does not wait for an agent that is frozen from the start.
-    async fn greet(&mut self, request: v1::StatusRequest) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(request)).await;
 

@@ -1,15 +1,10 @@
 //! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/message-rules.md`).
 
-use crate::{
-    ErrorKind,
-    api::{Failure, random_id, v1},
-    explanation::Explanation,
-};
+use crate::api::{Failure, random_id, v1};
 use tonic::{Code, Status};
 
 /// The messages that a client sends one after the other.
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Series {
     name: String,
     /// Whether the user has chosen the name, so that an earlier process may have sent the same messages.
@@ -19,7 +14,6 @@ pub struct Series {
     pub may_have_expired: bool,
     /// The number of the first message without an answer.
     next: u64,
-    has_ids: bool,
     /// Describes the attempt that is under way or in doubt. None if no agent could recognize its messages.
     attempt: Option<v1::Repetition>,
 }
@@ -29,59 +23,35 @@ impl Series {
     pub fn new(name: Option<String>, is_ordered: bool) -> Self {
         let is_named = name.is_some();
         let name = name.unwrap_or_else(|| format!("{:016x}", random_id()));
-        Self {
-            name,
-            is_named,
-            is_ordered,
-            may_have_expired: false,
-            next: 1,
-            has_ids: false,
-            attempt: None,
-        }
+        Self { name, is_named, is_ordered, may_have_expired: false, next: 1, attempt: None }
     }
 
     /// Notes the status of the agent before an attempt.
-    ///
-    /// # Errors
-    ///
-    /// The agent would ignore an id that the messages depend on.
-    pub fn prepare(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
-        let has_ids = status.features.is_some();
-        if !has_ids && (self.is_named || self.in_doubt() > 0) {
-            let node = &status.node;
-            let reason = format!(
-                "{node} runs a version that cannot recognize a repeated message; upgrade it"
-            );
-            anyhow::bail!(Explanation::from(reason).with_kind(ErrorKind::Invalid));
-        }
-
-        self.has_ids = has_ids;
+    pub fn prepare(&mut self, status: &v1::StatusResponse) {
         if self.in_doubt() == 0 {
-            let keeps_ids = |features: v1::Features| !self.is_ordered || features.send_ids;
+            let keeps_ids = !self.is_ordered || status.features.is_some_and(|it| it.send_ids);
             let attempt = v1::Repetition { count: 0, group: status.group, after: status.position };
-            self.attempt = status.features.is_some_and(keeps_ids).then_some(attempt);
+            self.attempt = keeps_ids.then_some(attempt);
         }
-        Ok(())
     }
 
     /// Whether a later status may let the client repeat messages, such as one from after the agent has joined.
     pub fn needs_status(&self) -> bool {
-        self.has_ids && self.attempt.is_none()
+        self.attempt.is_none()
     }
 
     /// The id of the first message without an answer.
-    pub fn id(&self) -> Option<v1::MessageId> {
+    pub fn id(&self) -> v1::MessageId {
         let repetition = self.attempt.filter(|attempt| attempt.count > 0);
         let is_new = !self.is_named && repetition.is_none();
 
-        let id = v1::MessageId {
+        v1::MessageId {
             series: self.name.clone(),
             number: self.next,
             is_new,
             repetition,
             is_sequential: self.may_have_expired,
-        };
-        self.has_ids.then_some(id)
+        }
     }
 
     /// The number of messages that may have taken effect in an earlier attempt.
@@ -90,7 +60,7 @@ impl Series {
     }
 
     /// Whether an earlier process has sent the message at this index among those without an answer. The agent sets
-    /// `is_marked` for any repetition, also after an interrupted attempt. Version 0.1.2 marks no ordered messages.
+    /// `is_marked` for any repetition, also after an interrupted attempt.
     pub fn was_sent_before(&self, index: u32, number: u64, is_marked: bool) -> bool {
         let is_old = self.is_ordered && self.attempt.is_some_and(|it| number <= it.after);
         self.is_named && (is_old || (is_marked && u64::from(index) >= self.in_doubt()))
@@ -123,43 +93,41 @@ mod tests {
     use super::*;
     use crate::api::{UNKNOWN, unavailable, unknown, with_outcome};
 
-    fn status(send_ids: Option<bool>, position: u64) -> v1::StatusResponse {
-        let features = send_ids.map(|send_ids| v1::Features { send_ids });
+    fn status(send_ids: bool, position: u64) -> v1::StatusResponse {
+        let features = Some(v1::Features { send_ids });
         v1::StatusResponse { features, group: 7, position, ..<_>::default() }
     }
 
     #[test]
     fn repetition_describes_the_first_attempt() {
         let mut series = Series::new(None, true);
-        series.prepare(&status(Some(true), 40)).unwrap();
+        series.prepare(&status(true, 40));
         series.on_answers(&[41, 45]);
-        assert!(series.id().unwrap().is_new);
+        assert!(series.id().is_new);
 
         assert!(series.on_failure(&Status::unavailable("connection reset"), 3));
-        series.prepare(&status(Some(true), 90)).unwrap();
+        series.prepare(&status(true, 90));
         assert!(series.on_failure(&unknown("the member has closed the connection"), 1));
 
-        let id = series.id().unwrap();
+        let id = series.id();
         assert_eq!((id.number, id.is_new), (3, false));
         assert_eq!(id.repetition, Some(v1::Repetition { count: 3, group: 7, after: 45 }));
-        assert!(series.prepare(&status(None, 90)).is_err());
 
         series.on_answers(&[46, 91, 92]);
-        assert_eq!(series.id().unwrap().repetition, None);
+        assert_eq!(series.id().repetition, None);
     }
 
     #[test]
     fn only_a_recognizable_message_is_repeated() {
         let may_repeat = |send_ids, is_ordered, failure: Status| {
             let mut series = Series::new(None, is_ordered);
-            series.prepare(&status(send_ids, 0)).unwrap();
+            series.prepare(&status(send_ids, 0));
             series.on_failure(&failure, 1)
         };
 
-        assert!(may_repeat(Some(false), false, unknown("stopped")));
-        assert!(!may_repeat(Some(false), true, unknown("stopped")));
-        assert!(!may_repeat(None, false, unknown("stopped")));
-        assert!(!may_repeat(Some(true), true, unavailable("leaving")));
-        assert!(!may_repeat(Some(true), true, with_outcome(Code::OutOfRange, "too late", UNKNOWN)));
+        assert!(may_repeat(false, false, unknown("stopped")));
+        assert!(!may_repeat(false, true, unknown("stopped")));
+        assert!(!may_repeat(true, true, unavailable("leaving")));
+        assert!(!may_repeat(true, true, with_outcome(Code::OutOfRange, "too late", UNKNOWN)));
     }
 }

@@ -116,7 +116,7 @@ fn inherited_lock() -> Option<v1::DeadlineRequest> {
     Some(v1::DeadlineRequest { lock: env::var(LOCK).ok()?, fence })
 }
 
-/// Returns the deadline of a lock, or 0 if the agent does not know the lock or the call.
+/// Returns the deadline of a lock, or 0 if the agent does not know the lock.
 async fn ask_deadline(agent: &Agent, request: v1::DeadlineRequest) -> anyhow::Result<u64> {
     let status = match agent.promptly(agent.calls.clone().deadline(request)).await? {
         Ok(answer) => return Ok(answer.get_ref().deadline_ns),
@@ -124,7 +124,8 @@ async fn ask_deadline(agent: &Agent, request: v1::DeadlineRequest) -> anyhow::Re
     };
 
     match Failure::of(&status) {
-        Failure::Unsupported | Failure::Refused(_) => Ok(0),
+        Failure::Refused(_) => Ok(0),
+        Failure::Unsupported => Err(agent.explain(&status)),
         Failure::RefusedForNow | Failure::Unknown(_) => Err(Postponed((&status).into()).into()),
         Failure::Disconnected => Err(agent.stopped().into()),
     }

@@ -37,8 +37,7 @@ async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result
 
 async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
     let mut page = first_page(link, request).await?;
-    let doubt =
-        if page.is_exchanged { None } else { doubt_in(page.catch_up(), page.doubt, link).await? };
+    let doubt = doubt_in(&page);
     let mut values = page.values;
 
     while page.more {

@@ -7,11 +7,11 @@ use crate::{
         obstacle::{missing, obstacle},
         readiness::Subject,
         v1::{self, member::State},
-        versions::doubt,
     },
     calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, ask, members, status},
     connection::Agent,
     connector::Connector,
+    doubt::doubt_of,
     explanation::MAY_TAKE_EFFECT,
     link::Patience,
     text::first_names,
@@ -250,7 +250,7 @@ fn no_answer(members: &[&str]) -> Option<String> {
 
 fn publishing_delay(status: &v1::StatusResponse) -> &'static str {
     // An id can only be checked against the stored messages once the agent has fetched them.
-    if doubt(status, Subject::Values) == Some(v1::Reason::Behind) { BEHIND } else { UNCONFIRMED }
+    if doubt_of(status, Subject::Values) == Some(v1::Reason::Behind) { BEHIND } else { UNCONFIRMED }
 }
 
 /// Returns the cause if no other agent can take a message.

@@ -63,7 +63,7 @@ pub struct Receipt {
     /// Whether it is a removal that has found no value.
     pub had_no_value: bool,
     pub reach: Option<v1::Reach>,
-    /// For a change under a lock, the run of the agent that has brought it to all members. Version 0.1.4 leaves it 0.
+    /// For a change under a lock, the run of the agent that has brought it to all members.
     pub exchanged_by: u64,
 }
 
@@ -169,7 +169,8 @@ impl Writer {
     /// write would have an unknown outcome.
     async fn prepare(&self, link: &mut Link) -> anyhow::Result<()> {
         let status = link.local_status().await?;
-        self.series().prepare(&status)
+        self.series().prepare(&status);
+        Ok(())
     }
 
     /// Converts the error of a call with this many messages, and decides whether they are sent again.
@@ -232,7 +233,7 @@ impl Writer {
         deadline_ns: u64,
     ) -> anyhow::Result<Receipt> {
         let mut calls = link.agent.calls.clone();
-        let id = self.series().id();
+        let id = Some(self.series().id());
 
         let Channel::Topic { topic, retention, audience } = &self.channel else {
             let request = v1::SendRequest { payload, id, ..<_>::default() };

@@ -19,7 +19,7 @@ pub use crate::text::{
     counted, escape, exactly, fence_fields, first_names, grouped, join_with_and, lasting,
     shell_word, to_json, without_codes,
 };
-pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, holds_problem, run_result};
+pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, run_result};
 pub use columns::{Columns, align};
 pub use human::{NO_MAJORITY, ONLY_IF_LOST};
 pub use lines::Lines;

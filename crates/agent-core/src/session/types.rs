@@ -68,7 +68,7 @@ pub enum Input {
     GuardLost(String),
     /// [`Effect::Take`] has succeeded.
     Taken {
-        /// The hold. It has another id if the member runs version 0.1.2, or has repeated the take.
+        /// The hold. It has another id if the member has repeated the take.
         id: HoldId,
         /// Its time to live.
         ttl: Duration,

@@ -2,10 +2,10 @@
 
 use super::{OBSERVER, observed, on_fleet};
 use crate::{
-    fleet::{Fleet, Program, Setup, connect},
+    fleet::{Fleet, Program, Setup, calls, connect},
     millis, secs, trace,
 };
-use roundelay_client::{ErrorKind, LockBuilder};
+use roundelay_client::{ErrorKind, LockBuilder, api::v1};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -96,6 +96,42 @@ fn undecided_renewals_do_not_extend_a_lock() {
         fleet.cut_off(&[3]);
         assert!(fleet.join(service) <= fleet.join(standby));
     });
+}
+
+/// While a view change waits for a transfer, a hold returns to an ordinary lock. Afterwards it becomes a hold again.
+#[test]
+fn holder_keeps_its_name_and_fence_while_its_hold_returns() {
+    on_fleet(Setup::of(5), |fleet| {
+        let service = start_service(fleet, 3, |lock| lock, Duration::ZERO);
+        let first = only_holder(fleet);
+
+        fleet.throttle(0, 100_000);
+        fleet.spawn(0, async { connect().await.send(vec![7; 900_000]).await });
+        fleet.wait(secs(3));
+        fleet.kill(4);
+
+        let mut is_hold = Vec::new();
+        for _ in 0..80 {
+            let holder = only_holder(fleet);
+            assert_eq!((&holder.member, holder.fence), (&first.member, first.fence));
+            is_hold.push(holder.expires_ms.is_some());
+            fleet.wait(millis(500));
+        }
+
+        is_hold.dedup();
+        assert_eq!(is_hold, [true, false, true]);
+        assert!(service.is_running());
+    });
+}
+
+fn only_holder(fleet: &mut Fleet) -> v1::LockHolder {
+    let mut holders = fleet.run(1, async {
+        let request = v1::LocksRequest { lock: Some("service".into()), ..<_>::default() };
+        calls().await.unwrap().locks(request).await.unwrap().into_inner().locks.remove(0).holders
+    });
+
+    assert_eq!(holders.len(), 1, "{holders:?}");
+    holders.remove(0)
 }
 
 /// An answer waits in the socket of a frozen observer. If the time to live counted from its arrival, the holder would outlast its lock.

@@ -1,19 +1,23 @@
 //! A client of an observer depends on that observer and on its member.
 
-use super::{OBSERVER, acquire, before_start, observed, on_fleet};
+use super::{OBSERVER, before_start, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, calls, connect},
     millis, secs,
 };
-use roundelay_client::{api::v1, boot};
-use std::{future::pending, time::Duration};
+use roundelay_client::{
+    api::v1::{self, lock_event::Kind},
+    boot,
+    locking::Deadline,
+};
+use std::time::Duration;
 
 /// A deadline waits for the heartbeats of both members. The choice of the member and the pauses vary their phases.
 #[test]
 fn ordinary_lock_outlasts_a_short_lease() {
     for unreachable in [0, 1] {
         before_start(Setup { observers: 1, latency: millis(4), ..Setup::of(2) }, |fleet| {
-            start_without_holds(fleet, "--lease=3s");
+            start_with_lease(fleet, "--lease=3s");
             fleet.cut_link(2, unreachable);
             fleet.wait(secs(10));
 
@@ -30,7 +34,7 @@ fn ordinary_lock_outlasts_a_short_lease() {
 #[test]
 fn renewals_do_not_pile_up_on_a_slow_link() {
     before_start(Setup { observers: 1, latency: millis(200), ..Setup::of(2) }, |fleet| {
-        start_without_holds(fleet, "--lease=5s");
+        start_with_lease(fleet, "--lease=5s");
 
         for _ in 0..4 {
             let spare = fleet.run(2, least_time_to_spare(millis(100), secs(30)));
@@ -53,30 +57,38 @@ fn frozen_observer_does_not_keep_the_lock_that_it_has_asked_for() {
     });
 }
 
-/// Starts two members and an observer, whose locks stay ordinary ones.
-fn start_without_holds(fleet: &mut Fleet, lease: &str) {
+/// Starts two members and an observer.
+fn start_with_lease(fleet: &mut Fleet, lease: &str) {
     (0..3).for_each(|at| fleet.start_with(at, &[lease]));
     fleet.lock(2, "ready");
-
-    fleet.run(0, async {
-        let off = v1::SwitchHoldsRequest { on: false };
-        calls().await.unwrap().switch_holds(off).await.unwrap();
-    });
 }
 
-/// Holds a lock for some time. Returns how close the client has come to stopping its work.
+/// Holds an ordinary lock for some time. Returns how close the client has come to stopping its work.
 async fn least_time_to_spare(grace: Duration, time: Duration) -> Duration {
-    let mut holder = acquire(grace).await;
+    let mut calls = calls().await.unwrap();
+    let grace_ms = grace.as_millis() as u64;
+    let request = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
+    let mut events = calls.lock(request).await.unwrap().into_inner();
+    let mut next = async || events.message().await.unwrap().unwrap().kind.unwrap();
+
+    let granted = loop {
+        if let Kind::Granted(granted) = next().await {
+            break granted;
+        }
+    };
+    let expires = Duration::from_nanos(granted.deadline_ns);
+    let grace = Some(grace).filter(|grace| !grace.is_zero());
+    let mut deadline = Deadline::new(expires, millis(granted.lease_ms), grace);
 
     let end = boot::now() + time;
     let mut least = Duration::MAX;
-    while boot::now() < end && !least.is_zero() {
-        let stop_at = holder.deadline.term_at();
-        holder.changed().await;
-        least = least.min(stop_at.saturating_sub(boot::now()));
+    while boot::now() < end {
+        let Kind::Renewed(renewed) = next().await else { return Duration::ZERO };
+        least = least.min(deadline.term_at().saturating_sub(boot::now()));
+        deadline.renew(Duration::from_nanos(renewed.deadline_ns));
     }
 
-    holder.release(None, pending()).await;
+    calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await.unwrap();
     least
 }
 

@@ -5,7 +5,10 @@ use roundelay::{Standing, core::stack::Progress};
 use roundelay_agent_core::readiness::{
     Doubt, Facts, JoinCheck, Need, PROGRESS_INTERVAL, Path, Reaction, Readiness, Reason, Verdict,
 };
-use roundelay_client::api::{readiness::Subject, refused, unavailable, v1, versions};
+use roundelay_client::{
+    api::{readiness::Subject, refused, unavailable, v1},
+    doubt::doubt_of,
+};
 use std::time::Duration;
 use tokio::{
     sync::watch,
@@ -202,7 +205,7 @@ impl GroupState {
 }
 
 fn path_through(member: &v1::StatusResponse, age: Duration) -> Path {
-    let doubt = versions::doubt(member, Subject::Group).map(|reason| match reason {
+    let doubt = doubt_of(member, Subject::Group).map(|reason| match reason {
         v1::Reason::Stray => Reason::Stray,
         v1::Reason::Searching => Reason::Searching,
         v1::Reason::Outside => Reason::Outside,

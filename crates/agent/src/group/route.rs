@@ -14,12 +14,12 @@ pub(crate) use policy::Policy;
 use super::observer::{ANSWER_TIMEOUT, Upstream, UpstreamMember, no_member, relay_error};
 use roundelay::Node;
 use roundelay_client::{
-    api::{Failure, Reply, refused, unavailable, unknown},
+    api::{Failure, Reply, unavailable, unknown},
     connection::Client,
 };
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 /// The pause before a member gets a request again.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -136,27 +136,12 @@ impl Route {
             () = given_up, if is_read => return None,
         };
 
-        let failure = Failure::of(&error);
-        if failure == Failure::Unsupported {
-            let reason =
-                format!("{} runs a version that cannot do this; upgrade it first", member.name);
-            return Some(Err(refused(Code::Unimplemented, reason)));
-        }
-
-        if policy.repeats(failure) {
+        if policy.repeats(Failure::of(&error)) {
             self.upstream.check().await;
             if !self.upstream.uses(member) && Instant::now() < deadline {
                 return None;
             }
         }
         Some(Err(relay_error(error)))
-    }
-}
-
-/// For a call that fails with `FAILED_PRECONDITION` if any member is too old, and not only the one that was asked.
-pub(crate) fn require_upgrade(error: Status) -> Status {
-    match Failure::of(&error) {
-        Failure::Unsupported => refused(Code::FailedPrecondition, error.message()),
-        _ => error,
     }
 }

@@ -5,7 +5,7 @@ use super::{
     grants::{Grants, slot},
     hold_calls::HoldCalls,
     hold_file::HoldFile,
-    holds::{self, MemberHolds, check_available, check_versions},
+    holds::{self, MemberHolds},
     jobs::{self, announcer::Announcer, metrics::Waiter},
     relayed::{self, QUORUM_WAIT, RelayedLock},
     releaser::Releaser,
@@ -21,7 +21,6 @@ use roundelay::{
 use roundelay_agent_core::{readiness::Need, session::Loss};
 use roundelay_client::api::{
     grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
-    versions::holds_status,
 };
 use roundelay_program::output::describe_holders;
 use std::{
@@ -139,7 +138,6 @@ pub(crate) struct Acquirer {
     pub(crate) group: Arc<GroupState>,
     pub(super) grants: Arc<Grants>,
     table: Arc<LockTable>,
-    holds: Arc<MemberHolds>,
     pub(crate) releaser: Arc<Releaser>,
     /// The last answer of [`Node::advises_hold`], and its time.
     advice: Mutex<Option<(bool, Instant)>>,
@@ -164,44 +162,15 @@ impl Drop for Beginning<'_> {
 
 impl Acquirer {
     pub(crate) fn new(table: Arc<LockTable>, holds: Arc<MemberHolds>, file: HoldFile) -> Self {
-        let releaser = Arc::new(Releaser::new(HoldCalls(holds.clone()), file));
+        let releaser = Arc::new(Releaser::new(HoldCalls(holds), file));
         Self {
             node: table.node.clone(),
             group: table.group.clone(),
             grants: table.grants.clone(),
             table,
-            holds,
             releaser,
             advice: Mutex::default(),
         }
-    }
-
-    /// Refuses a call that cannot succeed, before it waits. An agent outside of its group checks after the grant.
-    pub(crate) async fn check(&self, call: &LockCall) -> Result<(), Status> {
-        let lease = self.group.lease();
-        call.check_grace(lease)?;
-
-        let request = &call.request;
-        if !request.replaces.is_empty() {
-            Ok(())
-        } else if call.ttl_with(lease).is_some() {
-            check_available(&self.holds_status().await)
-                .map_err(|error| call.explain_no_hold(error, lease))
-        } else if !request.note.is_empty() {
-            check_versions(&self.holds_status().await)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Whether the group can store holds. An observer asks its member, and assumes so while it has none.
-    pub(crate) async fn holds_status(&self) -> v1::HoldsStatus {
-        let Some(upstream) = self.group.route.upstream_if_observing() else {
-            return self.holds.status().await;
-        };
-
-        upstream.check().await;
-        upstream.current().map(|member| holds_status(&member.status)).unwrap_or_default()
     }
 
     /// Acquires the lock of a call within its time limit. Thousands of calls may wait, so the
@@ -334,7 +303,6 @@ impl Acquirer {
     }
 
     async fn begin_job(&self, call: &LockCall, request: &Request) -> Result<Grant, NotGranted> {
-        jobs::call::check_versions(request, &call.lock, &self.node)?;
         let guard = self.lock_for_job(call, request).await?;
 
         let fence = guard.fence();

@@ -3,7 +3,7 @@
 //! A break never frees the lock. Each holder releases it when it has stopped, or its deadline passes (L7).
 
 use super::{
-    holds::{MemberHolds, check_in_use, holder},
+    holds::{MemberHolds, holder},
     jobs::steering::report_break,
     table::LockTable,
 };
@@ -58,7 +58,6 @@ pub(crate) async fn break_lock(
         let broken = table.grants.break_clients(&lock, &request.fences, by.as_str());
         return Ok(v1::BreakResponse { broken, unreachable: Vec::new() });
     }
-    check_in_use(&holds.status().await)?;
 
     // Once a part of the break has taken effect, the client must not repeat it.
     let after_effect = |status: Status| unknown(status.message());

@@ -314,13 +314,12 @@ fn check_hold(request: &v1::LockRequest) -> Result<(), Status> {
     Ok(())
 }
 
-/// Returns the client of a request. An observer of an earlier version names itself only for a job.
+/// Returns the client of a request.
 fn owner(request: &v1::LockRequest, node: &Node) -> Result<Owner, Status> {
-    let of_job = request.job.as_ref().map_or("", |job| job.machine.as_str());
-    let named = [request.machine.as_str(), of_job].into_iter().find(|name| !name.is_empty());
-    let machine = match named {
-        Some(name) if request.relayed => Name::new(name).map_err(invalid)?,
-        _ => node.name().clone(),
+    let machine = if request.relayed && !request.machine.is_empty() {
+        Name::new(&request.machine).map_err(invalid)?
+    } else {
+        node.name().clone()
     };
 
     let note =

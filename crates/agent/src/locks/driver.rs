@@ -372,7 +372,7 @@ impl Driver<'_> {
 
         let ttl = call.ttl_with(acquirer.lease_of(call, grant)).unwrap_or_default();
         let request = v1::TakeHoldRequest {
-            id: Some(id.0),
+            id: id.0,
             ttl_ms: ttl.as_millis() as u64,
             detached: call.is_detached,
             held_ms: first.held_ms(),
@@ -416,7 +416,6 @@ impl Driver<'_> {
             releaser.withdraw_run(&self.call.request, self.first.fence).await;
         }
 
-        let is_old_member = matches!(&self.grant, Some(Grant::Relayed(lock)) if lock.ignores_ids);
         let recorded = self.record_and_release_grant().await;
         OptionFuture::from(self.release_hold()).await;
         // An error means that the agent exits.
@@ -425,8 +424,6 @@ impl Driver<'_> {
         if self.greeting.is_none() {
             grants.release_times.observe(started.elapsed().as_secs_f64());
             grants.hold_times.observe(self.first.since.elapsed().as_secs_f64());
-        } else if is_old_member {
-            releaser.release_by_fence(self.call, self.first.fence).await;
         }
 
         grants.remove(self.ticket);

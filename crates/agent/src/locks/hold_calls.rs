@@ -3,7 +3,7 @@
 use super::holds::MemberHolds;
 use crate::group::route::{Callee, Route, Timed};
 use roundelay_agent_core::{attempt::HoldIds, readiness::Need};
-use roundelay_client::api::{Failure, unavailable, v1};
+use roundelay_client::api::{unavailable, v1};
 use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
@@ -46,26 +46,11 @@ impl HoldCalls {
 
     /// Returns when the group has none of these holds.
     pub(super) async fn end(&self, lock: &str, HoldIds { first, further }: HoldIds) {
-        self.end_named(&v1::HoldRequest {
-            lock: lock.into(),
-            hold: first.to_string(),
-            further,
-            ..Default::default()
-        })
-        .await;
-    }
-
-    /// Like [`Self::end`], for any form of the request.
-    pub(super) async fn end_named(&self, request: &v1::HoldRequest) {
         let end = |callee| async move {
-            let request = request.clone();
+            let request = v1::HoldRequest { lock: lock.into(), hold: first.to_string(), further };
             match callee {
                 Callee::Own => self.own()?.end(request).await,
-                Callee::Other(mut calls) => match calls.end_hold(request).await {
-                    // A group with such a member has no holds (L12).
-                    Err(error) if Failure::of(&error) == Failure::Unsupported => Ok(()),
-                    ended => ended.map(drop),
-                },
+                Callee::Other(mut calls) => calls.end_hold(request).await.map(drop),
             }
         };
         // An error means that they have ended already.

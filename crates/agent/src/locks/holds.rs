@@ -9,25 +9,20 @@ use crate::group::{
     route::{GROUP_TIMEOUT, Timed},
 };
 use roundelay::{
-    Guard, LockName, Name, Node,
+    Guard, LockName, Node,
     holds::{Hold, HoldError, HoldId, Renewal, State, default_ttl},
     host::clock::wall_ms,
     jobs::{JobError, Outcome},
 };
 use roundelay_agent_core::{attempt::HoldIds, readiness::Need, timing::is_unrenewed};
 use roundelay_client::{
-    api::{
-        Failure, UNKNOWN, invalid, jobs, lock_name, random_id, refused, unknown, v1, with_outcome,
-    },
+    api::{Failure, UNKNOWN, invalid, jobs, lock_name, refused, unknown, v1, with_outcome},
     boot,
     explanation::Explanation,
 };
-use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
+use std::{ops::Bound, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
-
-/// The most locks that the answer to `SwitchHolds` names.
-const NAMES_MAX: usize = 10;
 
 pub(crate) struct MemberHolds {
     pub(crate) node: Node,
@@ -37,16 +32,10 @@ pub(crate) struct MemberHolds {
 
 impl MemberHolds {
     pub(crate) async fn status(&self) -> v1::HoldsStatus {
-        let status = self.node.holds_status().await;
-        let old_member = match &status.obstacle {
-            Some(HoldError::OldMember(name)) => name.to_string(),
-            _ => String::new(),
-        };
-
-        let off = status.obstacle == Some(HoldError::Off);
+        let count = self.node.holds_status().await.count as u64;
         let wait_ms =
             self.group.forgotten_for().map(|left| left.as_nanos().div_ceil(1_000_000) as u64);
-        v1::HoldsStatus { count: status.count as u64, off, old_member, wait_ms }
+        v1::HoldsStatus { count, wait_ms }
     }
 
     /// Stores a lock as a hold for the client of an observer.
@@ -54,7 +43,7 @@ impl MemberHolds {
         &self,
         request: v1::TakeHoldRequest,
     ) -> Result<v1::Hold, Status> {
-        let lost = || explain_take(&HoldError::Lost, &request);
+        let lost = || explain_take(&HoldError::Lost);
         let (guard, owner) = self.grants.guard(request.ticket).ok_or_else(lost)?;
         let hold = take(&self.node, &guard, owner, request).await?;
 
@@ -72,7 +61,6 @@ impl MemberHolds {
         let asked = Instant::now();
         let (lock, id) = parse(&request)?;
 
-        check_in_use(&self.status().await)?;
         let hold = self.in_group(self.node.renew_hold(lock, id)).await?;
         Ok(to_api(&hold, asked))
     }
@@ -85,8 +73,7 @@ impl MemberHolds {
         let results = self.in_group(self.node.renew_holds(ids)).await?;
 
         let obstacle = self.node.holds_status().await.obstacle;
-        let must_return =
-            matches!(obstacle, Some(HoldError::Off | HoldError::OldMember(_) | HoldError::Stalled));
+        let must_return = obstacle == Some(HoldError::Stalled);
         let mut answer = v1::RenewHoldsResponse { must_return, ..Default::default() };
         for (id, result) in request.holds.into_iter().zip(results) {
             match result {
@@ -106,7 +93,6 @@ impl MemberHolds {
     ) -> Result<v1::ReleaseResponse, Status> {
         let (lock, id) = parse(&request)?;
 
-        check_in_use(&self.status().await)?;
         let known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
         if known.iter().any(|it| it.hold.id == id && is_releasable(&it.hold)) {
             self.in_group(self.node.end_hold(lock, id)).await?;
@@ -118,18 +104,12 @@ impl MemberHolds {
 
     /// Releases holds for the agent that has seen their holder stop, or knows that it never started.
     pub(crate) async fn end(&self, request: v1::HoldRequest) -> Result<(), Status> {
-        let v1::HoldRequest { lock, hold, fence, machine, further } = request;
+        let v1::HoldRequest { lock, hold, further } = request;
         let lock = lock_name(&lock).map_err(invalid)?;
-        if fence > 0 {
-            let is_meant =
-                |hold: &Hold| hold.fence == fence && hold.terms.machine.as_str() == machine;
-            return self.in_group(self.end_some(&lock, is_meant)).await;
-        }
-
         let ids = HoldIds { first: hold.parse().map_err(invalid)?, further };
         match further {
             0 => self.in_group(self.node.end_hold(lock, ids.first)).await,
-            _ => self.in_group(self.end_some(&lock, |hold| ids.contains(hold.id))).await,
+            _ => self.in_group(self.end_all(&lock, ids)).await,
         }
     }
 
@@ -154,24 +134,11 @@ impl MemberHolds {
         })
     }
 
-    pub(crate) async fn switch(&self, is_on: bool) -> Result<v1::SwitchHoldsResponse, Status> {
-        let remaining = self.in_group(self.node.switch_holds(is_on)).await?;
-
-        let known = self.node.known_holds(Bound::Unbounded, NAMES_MAX).await;
-        let locks: BTreeSet<String> =
-            known.iter().map(|listed| listed.hold.lock.to_string()).collect();
-        Ok(v1::SwitchHoldsResponse { remaining, locks: locks.into_iter().collect() })
-    }
-
-    /// Ends the holds of a lock that `is_meant` selects. The exchange first brings the table up to date.
-    async fn end_some(
-        &self,
-        lock: &LockName,
-        is_meant: impl Fn(&Hold) -> bool,
-    ) -> Result<(), HoldError> {
+    /// Ends the holds of a lock that have one of these ids. The exchange first brings the table up to date.
+    async fn end_all(&self, lock: &LockName, ids: HoldIds) -> Result<(), HoldError> {
         self.node.renew_holds(Vec::new()).await?;
         let mut known = self.node.known_holds(Bound::Included(lock.clone()), 1).await;
-        known.retain(|it| it.hold.lock == *lock && is_meant(&it.hold));
+        known.retain(|it| it.hold.lock == *lock && ids.contains(it.hold.id));
 
         let mut ended = Err(HoldError::Unknown);
         for listed in known {
@@ -219,7 +186,7 @@ pub(crate) async fn take(
     request: v1::TakeHoldRequest,
 ) -> Result<v1::Hold, Status> {
     let asked = Instant::now();
-    let lease = node.view().ok_or_else(|| explain_take(&HoldError::Outside, &request))?.lease;
+    let lease = node.view().ok_or_else(|| explain_take(&HoldError::Outside))?.lease;
     let ttl = match request.ttl_ms {
         0 => default_ttl(lease),
         ttl_ms => Duration::from_millis(ttl_ms),
@@ -233,38 +200,18 @@ pub(crate) async fn take(
     terms.is_detached = request.detached;
     terms.since_ms = terms.since_ms.saturating_sub(request.held_ms);
 
-    let id = HoldId(request.id.unwrap_or_else(random_id));
-    let hold = guard.hold_as(id, terms).await.map_err(|error| explain_take(&error, &request))?;
+    let hold =
+        guard.hold_as(HoldId(request.id), terms).await.map_err(|error| explain_take(&error))?;
     Ok(to_api(&hold, asked))
 }
 
-/// A member that loses its guard or its group during a take may leave the hold with the others. An observer of version
-/// 0.1.2 chooses no id, and expects a refusal then.
-fn explain_take(error: &HoldError, request: &v1::TakeHoldRequest) -> Status {
+/// A member that loses its guard or its group during a take may leave the hold with the others.
+fn explain_take(error: &HoldError) -> Status {
     match error {
-        HoldError::Lost | HoldError::Outside | HoldError::Stopped if request.id.is_some() => {
+        HoldError::Lost | HoldError::Outside | HoldError::Stopped => {
             with_outcome(Code::Unavailable, error, UNKNOWN)
         }
         _ => explain(error),
-    }
-}
-
-/// Refuses a request that needs holds, if the group cannot store any.
-pub(crate) fn check_available(status: &v1::HoldsStatus) -> Result<(), Status> {
-    check_versions(status)?;
-    if status.off { Err(explain(&HoldError::Off)) } else { Ok(()) }
-}
-
-/// Refuses a request about existing holds, if the group has none because of a member of an earlier version.
-pub(crate) fn check_in_use(status: &v1::HoldsStatus) -> Result<(), Status> {
-    if status.count == 0 { check_versions(status) } else { Ok(()) }
-}
-
-/// Refuses a request that a member of an earlier version would not understand.
-pub(crate) fn check_versions(status: &v1::HoldsStatus) -> Result<(), Status> {
-    match Name::new(&status.old_member) {
-        Ok(name) => Err(explain(&HoldError::OldMember(name))),
-        Err(_) => Ok(()),
     }
 }
 
@@ -275,15 +222,10 @@ pub(crate) fn explain(error: &HoldError) -> Status {
         HoldError::Broken(_) => Code::Aborted,
         HoldError::BadTtl | HoldError::BadName(_) | HoldError::IdInUse => Code::InvalidArgument,
         HoldError::TooMany => Code::ResourceExhausted,
-        HoldError::Off
-        | HoldError::NoDisk(_)
-        | HoldError::Running(_)
-        | HoldError::OldMember(_)
-        | HoldError::Detached(_) => Code::FailedPrecondition,
+        HoldError::NoDisk(_) | HoldError::Running(_) => Code::FailedPrecondition,
         _ => Code::Unavailable,
     };
     let advice = match error {
-        HoldError::Off => " (`roundelay holds on`)".into(),
         HoldError::NoDisk(_) => Explanation::either(" (--data-dir)", ""),
         HoldError::Running(_) => Explanation::either(" (`roundelay unlock --break`)", ""),
         _ => "".into(),

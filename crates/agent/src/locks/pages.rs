@@ -7,7 +7,7 @@ use roundelay::{
     holds::{Listed, State},
 };
 use roundelay_client::api::v1;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem};
 
 /// The size limit of a page. With the other fields, it must fit into gRPC's default of 4 MiB.
 const PAGE_BYTES_MAX: usize = 3 << 20;
@@ -83,7 +83,7 @@ pub(super) fn remove_duplicates(holders: &mut Vec<v1::LockHolder>) {
     });
 }
 
-/// Reduces an answer to the requested locks. Members of version 0.1 always send all.
+/// Reduces an answer to the requested locks.
 pub(super) fn selected(
     mut answer: v1::LocksResponse,
     request: &v1::LocksRequest,
@@ -135,7 +135,7 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
     for (name, locks) in pages {
         for mut lock in locks {
             if lock.waiting > 0 {
-                let queue = take_queue(&mut lock, &name);
+                let queue = mem::take(&mut lock.waiters);
                 waiting.entry(lock.lock.clone()).or_default().insert(name.clone(), queue);
             }
 
@@ -180,14 +180,6 @@ fn remove_succeeded(lock: &mut v1::LockInfo, exclusive: u64) {
     lock.shared = false;
     lock.permits = 0;
     lock.holders = vec![holder];
-}
-
-/// Takes the waiters out of the answer of a member. Version 0.1.1 only counts them.
-fn take_queue(lock: &mut v1::LockInfo, member: &str) -> Vec<v1::LockWaiter> {
-    if lock.waiters.is_empty() {
-        return vec![v1::LockWaiter { machine: member.into(), count: lock.waiting }];
-    }
-    std::mem::take(&mut lock.waiters)
 }
 
 /// Joins the queues in the order of the token. Its member comes first, unless it has just had its turn.
@@ -247,7 +239,10 @@ mod tests {
         v1::LockInfo { lock: "x".into(), at: at.into(), fence, waiting, holders, ..<_>::default() }
     }
 
-    fn answer_of(name: &str, lock: v1::LockInfo) -> (String, Vec<v1::LockInfo>) {
+    fn answer_of(name: &str, mut lock: v1::LockInfo) -> (String, Vec<v1::LockInfo>) {
+        if lock.waiting > 0 {
+            lock.waiters.push(v1::LockWaiter { machine: name.into(), count: lock.waiting });
+        }
         (name.into(), vec![lock])
     }
 

@@ -14,9 +14,8 @@ use roundelay::Time;
 use roundelay_agent_core::{readiness::Need, session::Loss, timing::local_deadline};
 use roundelay_client::{
     api::{
-        Failure, Reply, refused, unavailable, unknown,
+        Failure, Reply, unavailable, unknown,
         v1::{self, lock_event::Kind},
-        versions,
     },
     boot,
     connection::Client,
@@ -27,7 +26,7 @@ use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep, timeout},
 };
-use tonic::{Code, Response, Status, Streaming};
+use tonic::{Response, Status, Streaming};
 
 /// How long a call that does not wait for the lock still waits for a quorum.
 pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(2);
@@ -45,8 +44,6 @@ pub(crate) struct RelayedLock {
     pub(super) granted: v1::Granted,
     pub(super) due: Option<v1::Due>,
     pub(super) waited: Duration,
-    /// Whether the member chooses the id of a hold itself.
-    pub(super) ignores_ids: bool,
     /// Signals each new deadline.
     pub(super) extended: Arc<Notify>,
     calls: Client,
@@ -154,10 +151,6 @@ impl RelayedLock {
         async move {
             match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
                 Ok(Ok(hold)) => Ok(hold.into_inner()),
-                Ok(Err(error)) if Failure::of(&error) == Failure::Unsupported => Err(refused(
-                    Code::FailedPrecondition,
-                    "the member that this observer uses cannot store locks; upgrade it first",
-                )),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(unknown(SILENT)),
             }
@@ -172,7 +165,6 @@ impl RelayedLock {
         has_majority_elsewhere: impl Fn() -> bool,
     ) -> Result<Self, NotGranted> {
         let Dialed { mut calls, status } = *member;
-        let ignores_ids = versions::is_before_0_1_3(&status.answer);
         let clock = Timed { asked: status.asked, answer: status.answer.clock_ns };
 
         // The member accepts the call at once, and reports the grant later.
@@ -208,7 +200,7 @@ impl RelayedLock {
         let (updates, validity) = watch::channel(Validity { deadline, lost: None });
         let extended = Arc::new(Notify::new());
         tokio::spawn(follow_renewals(events, calls.clone(), clock, updates, extended.clone()));
-        Ok(Self { granted, due, waited: Duration::ZERO, ignores_ids, extended, calls, validity })
+        Ok(Self { granted, due, waited: Duration::ZERO, extended, calls, validity })
     }
 
     /// How long the lock stays valid without a renewal.
@@ -270,7 +262,7 @@ async fn follow_renewals(
         let renewed = match event {
             Ok(Some(v1::LockEvent { kind: Some(Kind::Renewed(renewed)) })) => renewed,
             Ok(Some(v1::LockEvent { kind: Some(Kind::Lost(lost)) })) => {
-                break if versions::is_break(&lost) {
+                break if lost.broken() {
                     Loss::Broken(lost.reason)
                 } else {
                     Loss::Guard(lost.reason)

@@ -3,7 +3,6 @@
 //! A hold can last a year, so its release is never given up. It waits for the group, and outlasts a restart of the agent.
 
 use super::{
-    call::LockCall,
     hold_calls::HoldCalls,
     hold_file::HoldFile,
     local_holds::{LocalHolds, ORPHAN_PAUSE, State},
@@ -53,15 +52,6 @@ impl Releaser {
     pub(crate) fn abandon(&self, lock: &str, HoldIds { first, further }: HoldIds) {
         self.holds.advance(first, lock, State::Abandoned { further });
         self.has_work.notify_one();
-    }
-
-    /// Releases the hold that a member of version 0.1.2 may have stored for a client that has not started. This has a time
-    /// limit, because a later group could use the same fencing token.
-    pub(super) async fn release_by_fence(&self, call: &LockCall, fence: u64) {
-        let machine = call.owner.machine.to_string();
-        let request =
-            v1::HoldRequest { lock: call.lock.to_string(), fence, machine, ..Default::default() };
-        drop(timeout(GROUP_TIMEOUT, self.calls.end_named(&request)).await);
     }
 
     /// Withdraws the run that a call may have begun with this fencing token, because its client has not started (J13).

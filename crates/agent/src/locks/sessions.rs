@@ -6,7 +6,7 @@ use super::{
     drain::Drain,
     driver::Driver,
     grants::Grants,
-    holds::{check_available, is_broken, with_validity},
+    holds::{is_broken, with_validity},
     local_holds::LocalHolds,
     renewer, stuck,
 };
@@ -271,18 +271,9 @@ impl LockSessions {
         let _ = self.phase.subscribe().wait_for(ends_sessions).await;
 
         // The hold of an observer's client does not depend on this agent, however that exits.
-        let may_go_on = call.request.hold
-            && if call.request.relayed {
-                Box::pin(self.stores_holds()).await
-            } else {
-                self.phase() == Phase::Suspending
-            };
+        let may_go_on =
+            call.request.hold && (call.request.relayed || self.phase() == Phase::Suspending);
         if may_go_on { Input::Exit } else { Input::Stop(Loss::Exit) }
-    }
-
-    async fn stores_holds(&self) -> bool {
-        let status = timeout(CONVERSION_TIME, self.acquirer.holds_status()).await;
-        status.is_ok_and(|status| check_available(&status).is_ok())
     }
 
     /// Waits for the lock. Returns None if the call has ended without an error.
@@ -291,7 +282,8 @@ impl LockSessions {
         {
             self.acquirer.releaser.abandon(call.lock.as_str(), ids);
         }
-        Box::pin(self.acquirer.check(call)).await?;
+        // An agent outside of its group knows no lease, and checks after the grant.
+        call.check_grace(self.acquirer.group.lease())?;
 
         let waits = call.request.wait_ms != Some(0);
         if waits && !call.try_send(Kind::Waiting(v1::Waiting::default())) {

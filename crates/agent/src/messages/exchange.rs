@@ -10,7 +10,6 @@ use super::{
 use crate::group::route::{Policy, RETRY_DELAY};
 use roundelay::{
     Topic,
-    core::rules,
     values::{RetainError, Value},
 };
 use roundelay_agent_core::readiness::Need;
@@ -47,29 +46,24 @@ impl Messages {
         }
 
         let topic = to_topic(&message.topic)?;
-        let is_exchanged = self.catch_up(topic.to_string(), false).await?;
+        self.catch_up(topic.to_string(), false).await?;
         let mut published =
             self.publish_one(message, retention, Author::Holder { deadline }).await?;
 
-        if is_exchanged {
-            let unconfirmed = |error: Status| {
-                unknown(format!("the value has changed here, but {}", error.message()))
-            };
-            self.within_limit(self.share(&topic)).await.map_err(unconfirmed)?;
-            published.exchanged_by = self.instance;
-        }
+        let unconfirmed =
+            |error: Status| unknown(format!("the value has changed here, but {}", error.message()));
+        self.within_limit(self.share(&topic)).await.map_err(unconfirmed)?;
+        published.exchanged_by = self.instance;
         Ok(published)
     }
 
-    /// Waits until this agent has all confirmed changes of a topic or pattern. Returns false, and does not wait, if a
-    /// member runs a version without exchanges.
-    pub(crate) async fn catch_up(&self, topic: String, is_pattern: bool) -> Result<bool, Status> {
+    /// Waits until this agent has all confirmed changes of a topic or pattern.
+    pub(crate) async fn catch_up(&self, topic: String, is_pattern: bool) -> Result<(), Status> {
         let request = v1::ExchangeValuesRequest { topic, is_pattern, changed: None };
 
         self.within_limit(async {
             let answer = self.exchange(request).await?;
-            self.wait_for_versions(answer.versions).await?;
-            Ok(answer.is_exchanged)
+            self.wait_for_versions(answer.versions).await
         })
         .await
     }
@@ -84,13 +78,8 @@ impl Messages {
             self.wait_for_versions(request.changed.into_iter().collect()).await?;
             self.node.exchange_values().await;
 
-            let is_exchanged = !self.has_earlier_member();
-            let versions = if is_exchanged {
-                self.versions(&request.topic, request.is_pattern).await?
-            } else {
-                Vec::new()
-            };
-            Ok(v1::ExchangeValuesResponse { is_exchanged, versions })
+            let versions = self.versions(&request.topic, request.is_pattern).await?;
+            Ok(v1::ExchangeValuesResponse { versions })
         };
 
         tokio::select! {
@@ -126,8 +115,7 @@ impl Messages {
             };
 
             match Failure::of(&error) {
-                Failure::Unsupported => return Ok(v1::ExchangeValuesResponse::default()),
-                Failure::Refused(_) => return Err(error),
+                Failure::Refused(_) | Failure::Unsupported => return Err(error),
                 _ => sleep(RETRY_DELAY).await,
             }
         }
@@ -143,11 +131,6 @@ impl Messages {
             () = self.group.cut_off(CHECK_INTERVAL) => Err(unavailable(NO_MAJORITY)),
             () = sleep(TIMEOUT) => Err(unavailable(TOO_SLOW)),
         }
-    }
-
-    fn has_earlier_member(&self) -> bool {
-        let Some(view) = self.node.view() else { return false };
-        rules::known_to_all(view.members.iter().map(|member| member.life)) < rules::EXCHANGES
     }
 
     /// Lists the versions that this agent has, including those of removals.

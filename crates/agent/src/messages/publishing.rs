@@ -4,9 +4,7 @@ use super::{
     Messages,
     batch::Next,
     publish_error,
-    repetition::{
-        Accepted, Answers, ExpiryCheck, advance, old_version, other_content, to_id, undecidable,
-    },
+    repetition::{Accepted, Answers, ExpiryCheck, advance, other_content, to_id, undecidable},
     rumor_log::{Entry, Retention},
     to_topic,
 };
@@ -75,9 +73,6 @@ impl Publisher {
         if let Some(id) = id.as_ref().filter(|id| !id.is_new) {
             let log = messages.unless_closed(messages.rumors.open_caught_up()).await?;
             let has_caught_up = log.borrow().catch_up == v1::CatchUp::Complete;
-            if let Some(node) = messages.node.node_without_stamps().await {
-                return Err(old_version(node.as_str(), id));
-            }
 
             // The first attempt may be old, and a new version would undo all changes since then.
             if id.repetition.is_none() && retention != Retention::None && !has_caught_up {
@@ -243,11 +238,6 @@ impl Messages {
         author: Author,
     ) -> Result<u64, Status> {
         self.admit(author.need()).await?;
-        if let Some(node) = self.node.node_without_stamps().await {
-            let reason =
-                format!("{node} runs an earlier version without retained values; upgrade it first");
-            return Err(refused(Code::FailedPrecondition, reason));
-        }
 
         let is_pattern = retention == Retention::Remove && topic.as_str().contains('*');
         if is_pattern && self.node.value(&topic).await.is_none() {

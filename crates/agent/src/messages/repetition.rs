@@ -5,10 +5,7 @@
 
 use super::{Messages, send_error};
 use bytes::Bytes;
-use roundelay::{
-    MessageId, Name, Node, SendError,
-    core::{id::hash64, rules},
-};
+use roundelay::{MessageId, SendError, core::id::hash64};
 use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_outcome};
 use tonic::{Code, Status};
 
@@ -69,22 +66,6 @@ pub(super) fn advance(id: &mut Option<v1::MessageId>, answered: u64) {
     id.repetition = id.repetition.filter(|it| it.count > answered).map(rest);
 }
 
-/// A member that would drop the ids of ordered messages.
-pub(crate) fn member_without_ids(node: &Node) -> Option<Name> {
-    let view = node.view()?;
-    let old = view.members.iter().find(|member| rules::known_to(member.life) < rules::VALUES);
-    old.map(|member| member.name.clone())
-}
-
-/// The error for a message whose id cannot be checked, because of a node with an earlier version.
-pub(super) fn old_version(node: &str, id: &v1::MessageId) -> Status {
-    let reason = format!("{node} runs an earlier version that cannot recognize a repeated message");
-    match id.repetition {
-        Some(_) => undecidable(&reason),
-        None => refused(Code::FailedPrecondition, format!("{reason}; upgrade it, or omit the id")),
-    }
-}
-
 pub(super) fn other_content() -> Status {
     refused(
         Code::AlreadyExists,
@@ -104,9 +85,6 @@ impl Messages {
             self.settled_order().await.ok_or_else(|| send_error(SendError::Leaving))?;
         self.log.wait_for_ids(position).await;
 
-        if let Some(member) = member_without_ids(&self.node) {
-            return Err(old_version(member.as_str(), id));
-        }
         match id.repetition {
             Some(first) if first.group != group => Err(undecidable("the group was replaced")),
             Some(first) if !self.log.has_ids_after(first.after) => {

@@ -6,7 +6,7 @@
 use super::{
     Messages,
     batch::{self, Next, ids_from},
-    repetition::{Accepted, Answers, ExpiryCheck, advance, old_version, to_id, undecidable},
+    repetition::{Accepted, Answers, ExpiryCheck, advance, to_id},
     send_error,
 };
 use crate::group::{
@@ -28,7 +28,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// The size limit of a batch for a member, unless its first message is larger.
 const BATCH_BYTES: usize = 1 << 20;
@@ -109,23 +109,10 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 Err(error) if Failure::of(&error) == Failure::RefusedForNow => {
                     messages.group.route.upstream().pause_after(&member, RETRY_DELAY).await;
                 }
-                Err(error)
-                    if self.loses_ids(&member)
-                        && Failure::of(&error) == Failure::Unknown(Code::Unknown) =>
-                {
-                    let reason =
-                        format!("{} runs a version without ids: {}", member.name, error.message());
-                    return Err(undecidable(&reason));
-                }
                 relayed => relayed?,
             }
         }
         self.end.unwrap_or(Ok(()))
-    }
-
-    /// Whether the messages have ids, which the version of this member ignores.
-    fn loses_ids(&self, member: &UpstreamMember) -> bool {
-        self.id.is_some() && member.status.features.is_none()
     }
 
     /// Waits for an unsent message. Returns false at the end of the call. This is cancel safe.
@@ -251,10 +238,6 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
         member: &UpstreamMember,
         positions: &Positions,
     ) -> Result<(), Status> {
-        if let Some(id) = self.id.as_ref().filter(|id| !id.is_new && self.loses_ids(member)) {
-            return Err(old_version(member.name.as_str(), id));
-        }
-
         let payloads = self.next_batch();
         let count = payloads.len();
         let is_taken = Arc::new(AtomicBool::new(false));
@@ -266,9 +249,6 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
         let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
             Ok(answers) => answers.into_inner(),
-            Err(error) if Failure::of(&error) == Failure::Unsupported => {
-                return self.relay_singly(member, count, positions).await;
-            }
             // The connection had ended before it read the batch.
             Err(_) if !is_taken.load(Ordering::Acquire) => {
                 return Err(send_error(SendError::Leaving));
@@ -296,28 +276,6 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
 
         // A call that is dropped before its end is reset, and a member allows only few resets.
         drop(timeout(END_TIMEOUT, answers.message()).await);
-        Ok(())
-    }
-
-    /// Sends messages through a member whose version has no streams.
-    async fn relay_singly(
-        &mut self,
-        member: &UpstreamMember,
-        count: usize,
-        positions: &Positions,
-    ) -> Result<(), Status> {
-        for _ in 0..count {
-            let request = v1::SendRequest {
-                payload: self.unsent[0].clone(),
-                machine: self.sender.to_string(),
-                id: None,
-            };
-            let sent = member.messages.clone().send(request).await.map_err(relay_error)?;
-
-            self.unsent.pop_front();
-            advance(&mut self.id, 1);
-            report(positions, vec![Ok(Accepted::new(sent.into_inner().position, false))]).await;
-        }
         Ok(())
     }
 

@@ -95,7 +95,7 @@ pub(crate) async fn listen(
     Ok(stream::iter(first).chain(events))
 }
 
-/// The rumors for the older `Subscribe` call, which reads from the node and cannot be resumed.
+/// The rumors for the `Subscribe` call, which reads from the node and cannot be resumed.
 pub(crate) fn subscribe(
     node: &Node,
     request: v1::SubscribeRequest,

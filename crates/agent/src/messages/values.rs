@@ -57,7 +57,8 @@ impl Messages {
             }
         }
 
-        if request.under_lock && self.catch_up(request.topic.clone(), request.is_pattern).await? {
+        if request.under_lock {
+            self.catch_up(request.topic.clone(), request.is_pattern).await?;
             return Ok(self.mark_exchanged(page(&self.rumors, &request).await?));
         }
         self.own_values(&request).await

@@ -7,9 +7,9 @@ use roundelay_agent_core::readiness::Need;
 pub(super) fn of(call: &str) -> Option<Need> {
     Some(match call {
         "Lock" | "Detach" => Need::Grant,
-        "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "SwitchHolds"
-        | "TakeHold" | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob"
-        | "PauseJob" | "Resize" => Need::Write,
+        "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "TakeHold"
+        | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob" | "PauseJob"
+        | "Resize" => Need::Write,
         "Publish" | "PublishStream" | "ExchangeValues" => Need::Publish,
         // Only the request shows whether the call needs more.
         "Retain" => Need::RetainUnderLock,

@@ -8,7 +8,7 @@ use crate::{
         GroupState,
         observer::ANSWER_TIMEOUT,
         recovery,
-        route::{GROUP_TIMEOUT, Policy, Route, require_upgrade},
+        route::{GROUP_TIMEOUT, Policy, Route},
     },
     health::{self, doctor::Doctor},
     locks::{
@@ -16,7 +16,7 @@ use crate::{
         call::{ClosedByAgent, LockCall, LockEvents},
         drain::{Drain, Purpose},
         grants::{Grants, Work},
-        holds::{MemberHolds, check_in_use, with_validity},
+        holds::{MemberHolds, with_validity},
         jobs,
         sessions::LockSessions,
         stuck,
@@ -104,14 +104,12 @@ impl Service {
         Relayed: Future<Output = Reply<T>>,
     {
         let own = |request| async { own(self.member().await?, request).await };
-        self.route().call(Policy::Write, request, own, relayed).await.map_err(require_upgrade)
+        self.route().call(Policy::Write, request, own, relayed).await
     }
 
     /// Renews a hold for the client of an observer. A silent member must not use up its time to live.
     async fn renew_at_any_member(&self, request: &v1::HoldRequest) -> Reply<v1::Hold> {
         let sessions = &self.calls.sessions;
-        check_in_use(&sessions.acquirer.holds_status().await)?;
-
         let renewed = timeout(GROUP_TIMEOUT, sessions.acquirer.releaser.calls.renew(request));
         // The observer may find a member with a majority before the first check.
         let cut_off = self.calls.group.cut_off(ANSWER_TIMEOUT);
@@ -291,13 +289,7 @@ impl v1::agent_server::Agent for Service {
         }
 
         let own = |holds, request| breaking::break_lock(request, table, holds);
-        let relayed = |mut member: Client, request: v1::BreakRequest| async move {
-            if request.holder.is_some() {
-                member.break_holder(request).await
-            } else {
-                member.r#break(request).await
-            }
-        };
+        let relayed = |mut member: Client, request| async move { member.r#break(request).await };
         let answer = self.change_at_member(request.clone(), own, relayed).await?;
 
         for holder in &answer.get_ref().broken {
@@ -314,16 +306,6 @@ impl v1::agent_server::Agent for Service {
     async fn break_holder(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
         request.get_ref().holder.ok_or_else(|| invalid("the request names no holder"))?;
         self.r#break(request).await
-    }
-
-    async fn switch_holds(
-        &self,
-        request: Request<v1::SwitchHoldsRequest>,
-    ) -> Reply<v1::SwitchHoldsResponse> {
-        let own = |holds, request: v1::SwitchHoldsRequest| MemberHolds::switch(holds, request.on);
-        let relayed =
-            |mut member: Client, request| async move { member.switch_holds(request).await };
-        self.change_at_member(request.into_inner(), own, relayed).await
     }
 
     async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {

@@ -6,7 +6,7 @@ mod locks;
 
 pub(crate) use jobs::Jobs;
 pub(crate) use leave::Leave;
-pub(crate) use locks::{Holds, Lock, Switch, Unlock};
+pub(crate) use locks::{Holds, Lock, Unlock};
 
 use super::receive::{Handle, Receive};
 use clap::{
@@ -119,7 +119,7 @@ pub(crate) enum Client {
     /// Move an agent from the wrong group to the one at its --join
     #[command(after_help = JOIN)]
     Join(Call),
-    /// Show whether locks outlive their agents, or turn that off before a downgrade
+    /// Show how many locks the group stores as holds
     Holds(Holds),
     /// Show or change the number of members that the group keeps
     Resize(Resize),

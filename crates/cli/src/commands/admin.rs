@@ -14,16 +14,12 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use roundelay::LockName;
 use roundelay_client::{
-    api::{Failure, v1, versions},
+    api::{Failure, v1},
     connection::Agent,
-    holds::require_holds,
     link::{Patience, RESTART_MAX},
     waits::Awaited,
 };
-use roundelay_program::{
-    Usage,
-    output::{Output, Report},
-};
+use roundelay_program::output::{Output, Report};
 use rustix::process::Signal;
 use std::{
     collections::BTreeSet,
@@ -71,12 +67,9 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
                 break page.draining;
             }
         };
-        if let Some(lock) = lock {
-            locks.retain(|line| line.lock == lock);
-            if locks.is_empty() && silent.is_empty() {
-                // A lock that no member knows is free.
-                locks.push(v1::LockInfo { lock, ..Default::default() }.into());
-            }
+        if let Some(lock) = lock.filter(|_| locks.is_empty() && silent.is_empty()) {
+            // A lock that no member knows is free.
+            locks.push(v1::LockInfo { lock, ..Default::default() }.into());
         }
         Ok(Answer::Locks { locks, silent: silent.into_iter().collect(), draining })
     })
@@ -91,15 +84,10 @@ pub(super) async fn leave(
         let agent = &link.agent;
         let mut calls = agent.calls.clone();
         if cancel {
-            require_holds(&calls::status(agent).await?, "--cancel")?;
-            let reply = calls.cancel_drain(v1::CancelDrainRequest {}).await;
-            response(agent, reply).context("cannot cancel the drain")?;
+            let cancelled = ask(agent, calls.cancel_drain(v1::CancelDrainRequest {})).await;
+            cancelled.context("cannot cancel the drain")?;
             output.note("the drain is cancelled; the agent stays and grants locks again").await;
             return Ok(());
-        }
-
-        if keep_vote {
-            require_kept_vote(&calls::status(agent).await?)?;
         }
 
         if let Some(limit) = drain {
@@ -149,18 +137,6 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
         Ok(())
     })
     .await
-}
-
-/// Fails if an agent would ignore `--keep-vote`, and leave for good.
-fn require_kept_vote(status: &v1::StatusResponse) -> Result<(), Usage> {
-    if !versions::lacks_kept_vote(status) {
-        return Ok(());
-    }
-
-    let node = &status.node;
-    Err(Usage(format!(
-        "{node} runs a version that does not know --keep-vote, so it keeps running; stop it with SIGTERM, which keeps its vote"
-    )))
 }
 
 /// Makes the agent drain, and prints its progress until it has left.

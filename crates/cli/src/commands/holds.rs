@@ -1,14 +1,14 @@
 //! The commands for holds that need no running process: `lock --detach`, `lock --renew` and `holds`.
 
 use super::{
-    calls::{self, POLL, limited_call, repeat_with_agent, with_link},
+    calls::{self, repeat_with_agent},
     lock_request,
     reporter::Reporter,
 };
 use crate::{
-    args::client::{Holds, Lock, Switch},
+    args::client::{Holds, Lock},
     failure::error_text,
-    report::{Answer, HoldsLine, LockReport, unlock_command},
+    report::{Answer, LockReport, unlock_command},
 };
 use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
@@ -16,21 +16,19 @@ use roundelay_client::{
     api::{obstacle::obstacle, v1},
     connection::NoAgent,
     explanation::Lost,
-    holds::{LockChange, explain, require_holds},
-    link::{ANSWER_MARGIN, Link, Patience, Policy, Postponed, RESTART_MAX},
+    holds::LockChange,
+    link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
     waits::{Awaited, Wait},
 };
 use roundelay_program::{
     args::Format,
-    output::{Output, print, to_json, try_print},
+    output::{print, to_json, try_print},
 };
 use std::{
     io::{self, IsTerminal as _},
     process::ExitCode,
 };
-use tokio::time::{sleep, timeout};
-
-const COMMAND: &str = "`roundelay holds`";
+use tokio::time::timeout;
 
 /// Runs `lock --renew` if there is an id, and `lock --detach` otherwise.
 pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
@@ -42,26 +40,11 @@ pub(super) async fn without_command(args: Lock) -> anyhow::Result<ExitCode> {
     lock_request::conclude(ended, &args, reporter)
 }
 
-/// Shows whether holds are on, or switches them.
-pub(super) async fn switch(Holds { switch, call }: Holds) -> anyhow::Result<ExitCode> {
-    if switch == Some(Switch::Off) {
-        let patience = Patience::only_within(call.timeout);
-        return with_link(&call, Awaited::Change, patience, turn_off).await.map_err(as_unavailable);
-    }
-
-    let awaited = if switch.is_some() { Awaited::Change } else { Awaited::Answer };
-    repeat_with_agent(&call, awaited, async |agent, output| {
-        let mut status = calls::status(agent).await?;
-        require_holds(&status, COMMAND)?;
-
-        if switch == Some(Switch::On) {
-            let reply = agent.calls.clone().switch_holds(v1::SwitchHoldsRequest { on: true }).await;
-            let answer = reply.map_err(|it| explain(agent, &it)).context("cannot turn holds on")?;
-            // The status of an observer may be older than this answer.
-            let holds = status.holds.get_or_insert_default();
-            holds.off = false;
-            holds.count = answer.get_ref().remaining;
-        } else if let Some(reason) = obstacle(&status) {
+/// Shows the number of holds.
+pub(super) async fn show(Holds { call }: Holds) -> anyhow::Result<ExitCode> {
+    repeat_with_agent(&call, Awaited::Answer, async |agent, output| {
+        let status = calls::status(agent).await?;
+        if let Some(reason) = obstacle(&status) {
             return Err(Postponed(format!("the state of holds is unknown: {reason}").into()).into());
         }
         output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;
@@ -115,8 +98,7 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     let link = Link::open(args.target.to_target(), patience, move |it| reporter.waiting(it.text));
     let mut link = link.await.with_context(failure)?;
 
-    let answer =
-        LockChange::named("--renew").renew(&mut link, args.name.as_str(), &id.to_string()).await;
+    let answer = LockChange::default().renew(&mut link, args.name.as_str(), &id.to_string()).await;
     let hold = match answer {
         Err(error) if error.is::<Lost>() => {
             reporter.error(&format!("{}: {error}", failure()));
@@ -131,34 +113,4 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
     }
     reporter.tell(&report);
     Ok(ExitCode::SUCCESS)
-}
-
-/// Turns holds off, and waits until none remains.
-async fn turn_off(link: &mut Link, output: &Output) -> anyhow::Result<()> {
-    require_holds(&link.repeat(Policy::Prompt, Link::status).await?, COMMAND)?;
-
-    let ask = async |link: &mut Link| {
-        let mut calls = link.agent.calls.clone();
-        let call = calls.switch_holds(v1::SwitchHoldsRequest { on: false });
-        limited_call(&link.agent, call).await?.map_err(|status| explain(&link.agent, &status))
-    };
-
-    let mut shown = None;
-    loop {
-        let answer = link.repeat(Policy::Change, ask).await.context("cannot turn holds off")?;
-        let v1::SwitchHoldsResponse { remaining, locks } = answer.into_inner();
-        if remaining == 0 {
-            break;
-        }
-
-        let report = Answer::HoldsRemain { count: remaining, locks };
-        if shown.as_ref() != Some(&report) {
-            output.report(shown.insert(report).clone()).await;
-        }
-        sleep(POLL).await;
-    }
-
-    output.report(Answer::Holds(HoldsLine { on: false, count: 0, old_member: None })).await;
-    output.note("the agents can now be downgraded").await;
-    Ok(())
 }

@@ -51,13 +51,7 @@ pub(super) async fn run(
 pub(crate) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLine>> {
     let request = v1::JobsRequest { name: name.into(), call: None };
     let jobs = ask(agent, agent.calls.clone().jobs(request)).await?.jobs;
-
-    // Earlier versions list all jobs in any case.
-    Ok(jobs
-        .into_iter()
-        .map(JobLine::from)
-        .filter(|job| name.is_empty() || job.name == name)
-        .collect())
+    Ok(jobs.into_iter().map(JobLine::from).collect())
 }
 
 /// Pauses or resumes a job, and returns the effect in words.

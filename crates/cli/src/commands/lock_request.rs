@@ -71,7 +71,7 @@ impl Waiter for Explainer {
             self.reporter.advise(&format!("warning: {risk}"));
         }
 
-        // A stray that cannot reach this group, or runs an earlier version, grants the same lock.
+        // A stray that cannot reach this group grants the same lock.
         for stray in status.strays {
             self.reporter.waiting(&format!("warning: {}", OtherGroup::from(stray).calls()));
         }

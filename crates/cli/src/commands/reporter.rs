@@ -46,7 +46,7 @@ impl Reporter {
         }
     }
 
-    /// Explains a wait. In JSON, released versions print this as an error event.
+    /// Explains a wait. In JSON, this is an error event.
     pub(super) fn waiting(self, text: &str) {
         match self.format {
             Format::Json => self.error(text),

@@ -24,14 +24,10 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
                 "no member of the group has answered; `roundelay doctor` shows why".into()
             ));
         }
-        if list.view == 0 {
+        let Some(current) = list.size.filter(|_| list.view > 0) else {
             bail!(Postponed(
                 "the agent is not in a group yet; `roundelay doctor` shows why".into()
             ));
-        }
-        let Some(current) = list.size else {
-            let old = status.through.unwrap_or(status.node);
-            bail!("{old} runs a version without `resize`; upgrade all members first");
         };
 
         if let Some(size) = size {

@@ -21,8 +21,6 @@ use std::{
 };
 use tokio::time::sleep;
 
-const COMMAND: &str = "`roundelay unlock`";
-
 /// The longest wait for the commands of a broken lock. The default hold of a dead machine expires
 /// within this time.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -35,7 +33,7 @@ pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow:
         let Some(id) = id else { return break_lock(link, lock, fence, output).await };
 
         let hold = id.to_string();
-        let released = LockChange::named(COMMAND).release(link, &lock, &hold).await;
+        let released = LockChange::default().release(link, &lock, &hold).await;
         released.with_context(|| format!("cannot release the lock {lock}"))?;
 
         output.report(UnlockReport::Unlocked { lock, hold }).await;
@@ -54,7 +52,7 @@ async fn break_lock(
 ) -> anyhow::Result<()> {
     let request =
         v1::BreakRequest { lock: lock.clone(), by: user_name(), holder: fence, ..<_>::default() };
-    let answer = LockChange::named(COMMAND).break_lock(link, &request).await;
+    let answer = LockChange::default().break_lock(link, &request).await;
     let v1::BreakResponse { broken, unreachable } =
         answer.with_context(|| format!("cannot break the lock {lock}"))?;
 

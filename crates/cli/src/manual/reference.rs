@@ -164,7 +164,7 @@ fn pages(name: &str) -> Option<&'static str> {
         "doctor" => "[Monitoring](monitoring.md#check-the-group)",
         "join" => "[An agent in the wrong group](troubleshooting.md#an-agent-in-the-wrong-group)",
         "force" => "[Lost majority](troubleshooting.md#lost-majority) before you use it",
-        "holds" => "[Old versions](old-versions.md#turn-holds-off)",
+        "holds" => "[Holds and ordinary locks](lock-rules.md#holds-and-ordinary-locks)",
         _ => return None,
     })
 }

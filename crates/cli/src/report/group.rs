@@ -48,9 +48,7 @@ pub(crate) struct AgentStatus {
     /// Nodes of other groups that try to join through the agent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) strays: Vec<OtherGroup>,
-    /// None if the version of the agent has no holds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) holds: Option<HoldsLine>,
+    pub(crate) holds: HoldsLine,
 }
 
 /// The reason why a machine is unfit to vote.
@@ -128,7 +126,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             draining: status.draining.map(DrainLine::from),
             joins_other: status.joins_other.map(OtherGroup::from),
             strays: status.strays.into_iter().map(OtherGroup::from).collect(),
-            holds: status.holds.map(HoldsLine::from),
+            holds: status.holds.unwrap_or_default().into(),
         }
     }
 }
@@ -158,10 +156,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(|stray| stray.calls().text));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
-    if let Some(holds) = &status.holds {
-        lines.extend(holds.problem());
-        lines.extend((holds.count > 0).then(|| holds.stored()));
-    }
+    lines.extend((status.holds.count > 0).then(|| status.holds.describe()));
 
     let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|node| node.member);
     if !unheard.is_empty() {

@@ -1,10 +1,8 @@
-//! The reports about holds: detached ones, their end, and whether the group stores any.
+//! The reports about holds: detached ones, their end, and how many the group stores.
 
 use super::names;
 use roundelay_client::api::v1;
-use roundelay_program::output::{
-    HolderLine, Printable, escape, fence_fields, holds_problem, lasting, shell_word,
-};
+use roundelay_program::output::{HolderLine, Printable, escape, fence_fields, lasting, shell_word};
 use serde::Serialize;
 
 /// A hold that the caller has acquired or renewed.
@@ -22,14 +20,10 @@ pub(crate) struct HoldLine {
     pub(crate) valid_ms: u64,
 }
 
-/// Whether the group stores locks as holds.
+/// The number of locks that the group stores as holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct HoldsLine {
-    /// False after `roundelay holds off`.
-    pub(crate) on: bool,
     pub(crate) count: u64,
-    /// A member whose version prevents holds.
-    pub(crate) old_member: Option<String>,
 }
 
 /// A result of `roundelay unlock`.
@@ -74,18 +68,8 @@ impl HoldLine {
 }
 
 impl HoldsLine {
-    /// Explains why commands get no holds, with the remedy.
-    pub(crate) fn problem(&self) -> Option<String> {
-        holds_problem(!self.on, self.old_member.as_deref().unwrap_or_default()).map(|it| it.text)
-    }
-
-    pub(super) fn stored(&self) -> String {
-        format!("the group stores {}", counted(self.count))
-    }
-
     pub(super) fn describe(&self) -> String {
-        let state = self.problem().unwrap_or_else(|| "holds are on".into());
-        format!("{state}\n{}", self.stored())
+        format!("the group stores {}", counted(self.count))
     }
 }
 
@@ -132,8 +116,8 @@ impl From<v1::Hold> for HoldLine {
 }
 
 impl From<v1::HoldsStatus> for HoldsLine {
-    fn from(v1::HoldsStatus { count, off, old_member, .. }: v1::HoldsStatus) -> Self {
-        Self { on: !off, count, old_member: Some(old_member).filter(|name| !name.is_empty()) }
+    fn from(v1::HoldsStatus { count, .. }: v1::HoldsStatus) -> Self {
+        Self { count }
     }
 }
 
@@ -141,12 +125,6 @@ impl From<v1::HoldsStatus> for HoldsLine {
 pub(crate) fn unlock_command(lock: &str, id: &str) -> String {
     let separator = if lock.starts_with('-') { "-- " } else { "" };
     escape(&format!("roundelay unlock {separator}{} {id}", shell_word(lock)))
-}
-
-pub(super) fn describe_remaining(count: u64, locks: &[String]) -> String {
-    let locks = if locks.is_empty() { String::new() } else { format!(": {}", names(locks)) };
-    let ordinary = if count == 1 { "an ordinary lock" } else { "ordinary locks" };
-    format!("waiting for {} to end or to become {ordinary}{locks}", counted(count))
 }
 
 fn describe_broken(lock: &str, holders: &[HolderLine], unreachable: &[HolderLine]) -> String {
@@ -200,21 +178,5 @@ mod tests {
     fn suggested_command_is_quoted() {
         assert_eq!(unlock_command("deploy", "0f"), "roundelay unlock deploy 0f");
         assert_eq!(unlock_command("-a $b", "0f"), "roundelay unlock -- '-a $b' 0f");
-    }
-
-    #[test]
-    fn old_member_is_named_unless_holds_are_off() {
-        let problem = |off, old_member: &str| {
-            HoldsLine::from(v1::HoldsStatus {
-                count: 0,
-                off,
-                old_member: old_member.into(),
-                wait_ms: None,
-            })
-            .problem()
-        };
-        assert_eq!(problem(false, ""), None);
-        assert!(problem(false, "web3").unwrap().starts_with("web3 runs a version without holds"));
-        assert!(problem(true, "web3").unwrap().starts_with("holds are off"));
     }
 }

@@ -117,7 +117,6 @@ impl DroppedLine {
 
 impl From<v1::JobInfo> for JobLine {
     fn from(job: v1::JobInfo) -> Self {
-        let job = if job.name.is_empty() { complete(job) } else { job };
         let finding = |v1::JobFinding { text, warning, .. }| JobFinding { text, warning };
         let dropped = |v1::DroppedTimes { first_ms, last_ms, reason }| DroppedLine {
             first_ms,
@@ -143,15 +142,6 @@ impl From<v1::JobInfo> for JobLine {
             since_ms: job.since_ms,
         }
     }
-}
-
-/// Fills in the fields that an agent of version 0.1.1 does not know.
-fn complete(job: v1::JobInfo) -> v1::JobInfo {
-    let period_ms = job.last.as_ref().map_or(0, |last| last.period_ms);
-    let success = job.success.as_ref();
-    let next_ms = success.and_then(|success| success.next_due_ms);
-    let overdue_ms = success.map(|it| it.called_ms.saturating_add(period_ms.saturating_mul(2)));
-    v1::JobInfo { name: job.lock.clone(), period_ms, next_ms, overdue_ms, ..job }
 }
 
 impl From<v1::Run> for RunLine {

@@ -115,7 +115,7 @@ impl LockLine {
         self.holders.is_empty() && self.fence.is_none() && self.waiting == 0
     }
 
-    /// The machines that wait. An agent of version 0.1.1 names only some of the members.
+    /// The machines that wait. If their members do not answer, the token still names those members.
     pub(crate) fn waiting_machines(&self) -> Vec<&str> {
         if self.waiters.is_empty() {
             return self.wanted_by.iter().map(String::as_str).collect();

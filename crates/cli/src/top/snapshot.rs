@@ -5,10 +5,7 @@ use crate::{
     report::{AgentStatus, Detail, JobLine, LockLine, MemberList, Role},
 };
 use roundelay_agent::{Labels, health};
-use roundelay_client::{
-    api::v1,
-    connection::{Agent, Unsupported},
-};
+use roundelay_client::{api::v1, connection::Agent};
 use std::{collections::BTreeMap, time::Instant};
 
 /// The number of bits below the view number in a fence.
@@ -87,15 +84,8 @@ impl Work {
     }
 
     async fn read(agent: &Agent) -> anyhow::Result<Self> {
-        let jobs = read_jobs(agent).await?;
+        let jobs = jobs::list(agent, "").await?;
         Ok(Self { jobs, ..Self::read_locks(agent).await? })
-    }
-}
-
-pub(super) async fn read_jobs(agent: &Agent) -> anyhow::Result<Vec<JobLine>> {
-    match jobs::list(agent, "").await {
-        Err(error) if error.is::<Unsupported>() => Ok(Vec::new()),
-        jobs => jobs,
     }
 }
 

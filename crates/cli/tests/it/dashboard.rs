@@ -216,8 +216,7 @@ fn browser_shows_events() {
     browser.expect_no_errors();
 
     // After the holder dies, the page shows that, and the next holder. Only an ordinary lock keeps its token.
-    group.ok(0, "holds off");
-    let _lost = request_lock(&group, 2);
+    let _lost = group.hold_ordinary(2, "nightly");
     see("ring", "web3 has the lock nightly.");
     let mut next = request_lock(&group, 1);
     see("ring", "web3 has the lock nightly; web2 is waiting.");

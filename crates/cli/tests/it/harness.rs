@@ -17,6 +17,7 @@ mod dir;
 mod group;
 pub(crate) mod history;
 pub(crate) mod machines;
+mod ordinary;
 #[path = "../../../runtime/tests/it/ports.rs"]
 mod ports;
 mod process;

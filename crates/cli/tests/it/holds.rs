@@ -6,10 +6,21 @@ mod forgotten;
 mod restarts;
 mod starts;
 mod stuck;
-mod switching;
 
 use crate::harness::{Group, Process, retry};
 use serde_json::Value;
+
+#[test]
+fn holds_are_counted() {
+    let group = Group::joined(2, "");
+    assert_eq!(group.ok(0, "holds"), "the group stores no holds\n");
+
+    let (_holder, _) = start_held(&group, 1, "backup", "");
+    group.ok(0, "lock deploy --ttl 1h --detach");
+    assert_eq!(group.ok(0, "holds"), "the group stores 2 holds\n");
+    assert_eq!(group.json(1, "holds")["count"], 2);
+    group.run(1, "status").prints(0, "the group stores 2 holds");
+}
 
 /// Starts a command that runs until [`Process::release`], and waits until its lock is a hold.
 /// Returns it with the process id of the command.

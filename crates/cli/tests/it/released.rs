@@ -29,8 +29,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The releases without holds, values, ids, schedules or fleets: 0.1.0 and 0.1.1.
-const WITHOUT_HOLDS: [&str; 2] = ["5321107", "251e7268"];
 /// The releases up to 0.1.4.
 const WITHOUT_WITNESSES: [&str; 5] = ["5321107", "251e7268", "2ca6885d", "05075c56", "c76209a8"];
 
@@ -39,19 +37,9 @@ pub(crate) fn programs() -> Vec<String> {
     programs_except(&[])
 }
 
-/// Those of the [`programs`] that have holds and values.
-pub(crate) fn programs_with_holds() -> Vec<String> {
-    programs_except(&WITHOUT_HOLDS)
-}
-
 /// Those of the [`programs`] that know witnesses.
 pub(crate) fn programs_with_witnesses() -> Vec<String> {
     programs_except(&WITHOUT_WITNESSES)
-}
-
-/// The programs of 0.1.0 and 0.1.1. `make test-older` selects their tests by the name `older_release`.
-pub(crate) fn older_programs() -> Vec<String> {
-    required(&WITHOUT_HOLDS)
 }
 
 /// The programs of 0.1.0 to 0.1.4. Their tests have `older_release` in their names, too.

@@ -42,7 +42,7 @@ pub struct RumorId {
 }
 
 impl RumorId {
-    /// None if the agent is too old to name the instance.
+    /// None for a value that the agent has not got as a message.
     pub fn of(rumor: &v1::Rumor) -> Option<Self> {
         let sequences = sequences(rumor.sequence, rumor.payload.len());
         Some(Self { instance: to_instance(&rumor.instance)?, sequences })

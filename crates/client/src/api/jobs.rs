@@ -72,10 +72,8 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
 
     let is_limited = !job.limited_schedule.is_empty();
     let schedule = if is_limited { &job.limited_schedule } else { &job.schedule };
-    if is_limited != job.max_delay_ms.is_some() {
-        return Err(
-            "a maximum delay needs a schedule, which gRPC clients put into limited_schedule".into(),
-        );
+    if schedule.is_empty() && job.max_delay_ms.is_some() {
+        return Err("a maximum delay needs a schedule".into());
     }
     if job.max_delay_ms.is_some_and(|ms| !PERIODS.contains(&Duration::from_millis(ms))) {
         return Err("a maximum delay must be between 1 second and 366 days".into());
@@ -85,9 +83,6 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
         [job.period_ms > 0, job.every_ms > 0, !job.schedule.is_empty(), is_limited, job.now];
     if kinds.into_iter().filter(|is_set| *is_set).count() > 1 {
         return Err("a job has only one of period_ms, every_ms, schedule and now".into());
-    }
-    if job.period_ms > 0 && (name != *lock || job.attempts > 0) {
-        return Err("name and attempts need every_ms instead of period_ms".into());
     }
 
     let mut request = if job.now {

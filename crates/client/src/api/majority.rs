@@ -81,7 +81,7 @@ impl v1::Majority {
     }
 }
 
-/// Returns the machines to start if an agent has no majority. Fewer may be enough. Version 0.1.5 and earlier do not say.
+/// Returns the machines to start if an agent has no majority. Fewer may be enough.
 pub fn needed(status: &v1::StatusResponse) -> Option<&str> {
     status.majority.as_ref().map(|majority| majority.needs.as_str()).filter(|it| !it.is_empty())
 }

@@ -149,7 +149,7 @@ async fn change<T>(
     client: &Client,
     work: impl for<'a> FnOnce(&'a mut LockChange, &'a mut Link) -> BoxFuture<'a, anyhow::Result<T>>,
 ) -> Result<T, Error> {
-    let mut change = LockChange::named("this call");
+    let mut change = LockChange::default();
     let link = Link::when_running(client.locks.clone(), Patience::within(client.timeout), log);
     let call = async { work(&mut change, &mut link.await?).await };
 

@@ -201,8 +201,7 @@ async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>
 
 fn to_job(job: v1::JobInfo) -> Job {
     Job {
-        // Version 0.1.1 names only the lock.
-        name: if job.name.is_empty() { job.lock.clone() } else { job.name },
+        name: job.name,
         lock: job.lock,
         last: job.last.map(to_run),
         running: job.running,

@@ -43,8 +43,7 @@ pub struct LockRequest {
     /// lease needs a data directory on every member. 0: twice the lease, as soon as the group can store holds.
     #[prost(uint64, tag = "10")]
     pub ttl_ms: u64,
-    /// A text for others who want the lock: one line of at most 200 bytes. Fails with FAILED_PRECONDITION while a member
-    /// runs a version without holds.
+    /// A text for others who want the lock: one line of at most 200 bytes.
     #[prost(string, tag = "11")]
     pub note: ::prost::alloc::string::String,
     /// Id of a hold that an earlier call on this machine has got. The call continues it: its events are "held" and
@@ -108,11 +107,6 @@ pub struct HoldRequest {
     /// Id of the hold.
     #[prost(string, tag = "2")]
     pub hold: ::prost::alloc::string::String,
-    /// Only for EndHold beside version 0.1.2, in place of the id: the fencing token and the machine of the hold.
-    #[prost(uint64, tag = "3")]
-    pub fence: u64,
-    #[prost(string, tag = "4")]
-    pub machine: ::prost::alloc::string::String,
     /// Only for EndHold: the holds of the lock with so many ids after "hold" end, too.
     #[prost(uint32, tag = "5")]
     pub further: u32,
@@ -132,7 +126,7 @@ pub struct BreakRequest {
     /// Set by a member: stop only the clients that have got the lock from this agent, with these fencing tokens.
     #[prost(uint64, repeated, tag = "4")]
     pub fences: ::prost::alloc::vec::Vec<u64>,
-    /// For BreakHolder: the fencing token of the holder.
+    /// Stop only the holder with this fencing token.
     #[prost(uint64, optional, tag = "5")]
     pub holder: ::core::option::Option<u64>,
 }
@@ -145,20 +139,6 @@ pub struct BreakResponse {
     /// not answer.
     #[prost(message, repeated, tag = "2")]
     pub unreachable: ::prost::alloc::vec::Vec<LockHolder>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SwitchHoldsRequest {
-    #[prost(bool, tag = "1")]
-    pub on: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SwitchHoldsResponse {
-    /// Number of holds that the group still has.
-    #[prost(uint64, tag = "1")]
-    pub remaining: u64,
-    /// Names of their locks, or of some of them if there are many.
-    #[prost(string, repeated, tag = "2")]
-    pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeHoldRequest {
@@ -176,9 +156,9 @@ pub struct TakeHoldRequest {
     /// The fencing token that the client uses, or 0 for that of the grant.
     #[prost(uint64, tag = "5")]
     pub first_fence: u64,
-    /// The id for the hold. Version 0.1.2 neither sets nor reads it.
-    #[prost(fixed64, optional, tag = "6")]
-    pub id: ::core::option::Option<u64>,
+    /// The id for the hold.
+    #[prost(fixed64, tag = "6")]
+    pub id: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewHoldsRequest {
@@ -226,8 +206,7 @@ pub struct FinishJobRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishJobResponse {}
-/// A call of a job. Set one of period_ms, every_ms, schedule, limited_schedule and now. Earlier versions fail with
-/// INVALID_ARGUMENT for those that they do not know.
+/// A call of a job. Set one of period_ms, every_ms, schedule, limited_schedule and now.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Job {
     /// The period in milliseconds, at least 1000. The job is due about nine tenths of it after the last success.
@@ -239,7 +218,7 @@ pub struct Job {
     /// Set by an observer to its own name.
     #[prost(string, tag = "3")]
     pub machine: ::prost::alloc::string::String,
-    /// Like period_ms. Use it with name and attempts, which version 0.1.1 would ignore.
+    /// The same as period_ms.
     #[prost(uint64, tag = "4")]
     pub every_ms: u64,
     /// A cron expression, such as "0 2 * * 1-5". The call belongs to its latest time, which has one success in the group.
@@ -264,10 +243,10 @@ pub struct Job {
     /// With schedule: the caller stays, and calls at each time. A call that is delayed does not make up for a settled time.
     #[prost(bool, tag = "11")]
     pub repeats: bool,
-    /// Like schedule. Use it with max_delay_ms, which version 0.1.2 would ignore.
+    /// The same as schedule.
     #[prost(string, tag = "12")]
     pub limited_schedule: ::prost::alloc::string::String,
-    /// No run starts later than this after its time, in milliseconds. At least 1000.
+    /// With a schedule: no run starts later than this after its time, in milliseconds. At least 1000.
     #[prost(uint64, optional, tag = "13")]
     pub max_delay_ms: ::core::option::Option<u64>,
     /// Set by an observer: the milliseconds since called_ms, which only its own clock can tell.
@@ -320,14 +299,13 @@ pub struct Run {
     #[prost(string, tag = "15")]
     pub mismatch: ::prost::alloc::string::String,
 }
-/// The job is due. An agent that does not know jobs grants the lock without this event: do not run the job then.
+/// The job is due.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Due {
     /// The run before this one, if there was one. Without an exit code, it may have left its work half done.
     #[prost(message, optional, tag = "1")]
     pub previous: ::core::option::Option<Run>,
-    /// See Run. Version 0.1.2 sets neither. A run out of turn has those of the run that it stands for. It has none if no run
-    /// was due, or if its member runs version 0.1.4 or earlier.
+    /// See Run. A run out of turn has those of the run that it stands for. It has none if no run was due.
     #[prost(uint64, optional, tag = "2")]
     pub scheduled_ms: ::core::option::Option<u64>,
     #[prost(uint32, tag = "3")]
@@ -365,7 +343,7 @@ pub struct JobInfo {
     /// Whether the last run still holds the lock.
     #[prost(bool, tag = "4")]
     pub running: bool,
-    /// Name of the job. Version 0.1.1 leaves it empty, and knows none of the following.
+    /// Name of the job.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
     /// The last 20 runs, oldest first.
@@ -389,7 +367,7 @@ pub struct JobInfo {
     pub paused_ms: ::core::option::Option<u64>,
     #[prost(message, repeated, tag = "13")]
     pub findings: ::prost::alloc::vec::Vec<JobFinding>,
-    /// The first time of the schedule that is not settled, or when the period ends. Version 0.1.2 sets none of the following.
+    /// The first time of the schedule that is not settled, or when the period ends.
     #[prost(uint64, optional, tag = "14")]
     pub due_ms: ::core::option::Option<u64>,
     /// The schedule or the period has applied since this time.
@@ -420,7 +398,7 @@ pub struct JobFinding {
     /// Whether this may be intended.
     #[prost(bool, tag = "2")]
     pub warning: bool,
-    /// The parts of `text`, as in `Finding`. Agents up to version 0.1.4 set none of these fields.
+    /// The parts of `text`, as in `Finding`.
     #[prost(string, tag = "3")]
     pub observation: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -478,11 +456,10 @@ pub struct HoldersResponse {
     /// Number of clients that wait for the lock.
     #[prost(uint64, tag = "2")]
     pub waiting: u64,
-    /// Members that did not answer, or whose version cannot.
+    /// Members that did not answer.
     #[prost(string, repeated, tag = "3")]
     pub silent: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// For how many milliseconds clients of a lost member or of a forgotten group may still run. They are not listed.
-    /// Version 0.1.2 does not say.
     #[prost(uint64, tag = "4")]
     pub unlisted_ms: u64,
 }
@@ -550,7 +527,7 @@ pub struct Granted {
     /// with those of the same permit, and tokens of readers with those of exclusive holders.
     #[prost(uint32, optional, tag = "5")]
     pub slot: ::core::option::Option<u32>,
-    /// The grace_ms of the request. It is 0 if an agent on the way does not know that field.
+    /// The grace_ms of the request.
     #[prost(uint64, tag = "6")]
     pub grace_ms: u64,
     /// For an observer: this member misses another one, so the client should start only with a hold.
@@ -574,7 +551,7 @@ pub struct Lost {
     /// Same clock as in Granted.
     #[prost(uint64, tag = "2")]
     pub deadline_ns: u64,
-    /// Whether somebody has broken the lock. Not set by version 0.1.2 and earlier.
+    /// Whether somebody has broken the lock.
     #[prost(bool, optional, tag = "3")]
     pub broken: ::core::option::Option<bool>,
 }
@@ -630,7 +607,7 @@ pub struct LocksRequest {
     /// Return only this lock.
     #[prost(string, optional, tag = "3")]
     pub lock: ::core::option::Option<::prost::alloc::string::String>,
-    /// Return only holds that are no longer renewed, and at most 100 locks. Version 0.1.2 ignores this.
+    /// Return only holds that are no longer renewed, and at most 100 locks.
     #[prost(bool, tag = "4")]
     pub unrenewed: bool,
 }
@@ -648,7 +625,7 @@ pub struct LocksResponse {
     #[prost(string, repeated, tag = "4")]
     pub draining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Only with "own" and "lock": the view of the member, and for how many milliseconds one that was lost before it may
-    /// still hold the lock. The view is 0 if the member does not say.
+    /// still hold the lock. The view is 0 if the agent is in none.
     #[prost(uint64, tag = "5")]
     pub view: u64,
     #[prost(uint64, tag = "6")]
@@ -684,8 +661,7 @@ pub struct LockInfo {
     /// in milliseconds.
     #[prost(uint64, optional, tag = "9")]
     pub lease_ms: ::core::option::Option<u64>,
-    /// The machines of the waiting clients, in the order in which their members get the lock. Version 0.1.1 sets neither
-    /// this field nor the next.
+    /// The machines of the waiting clients, in the order in which their members get the lock.
     #[prost(message, repeated, tag = "10")]
     pub waiters: ::prost::alloc::vec::Vec<LockWaiter>,
     /// Why the lock is blocked, for people. Empty if nothing is wrong, and the holders only have to finish.
@@ -749,7 +725,7 @@ pub struct MembersResponse {
     pub view: u64,
     #[prost(message, repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<Member>,
-    /// Not set outside a group, and by versions without roles.
+    /// Not set outside a group.
     #[prost(message, optional, tag = "3")]
     pub size: ::core::option::Option<GroupSize>,
 }
@@ -798,24 +774,14 @@ pub struct Member {
     /// Whether it is the witness of a view of two: a former member that keeps its vote, so that any two of the three continue.
     #[prost(bool, tag = "12")]
     pub witness: bool,
-    /// Whether it decides a tie: if the members split in halves, its half continues. Not set by version 0.1.5 and earlier.
+    /// Whether it decides a tie: if the members split in halves, its half continues.
     #[prost(bool, tag = "13")]
     pub decides_tie: bool,
 }
 /// Nested message and enum types in `Member`.
 pub mod member {
     /// State as this agent sees it.
-    #[derive(
-        Clone,
-        Copy,
-        Debug,
-        PartialEq,
-        Eq,
-        Hash,
-        PartialOrd,
-        Ord,
-        ::prost::Enumeration
-    )]
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
     #[repr(i32)]
     pub enum State {
         Unspecified = 0,
@@ -919,7 +885,6 @@ pub struct StatusResponse {
     /// The first group in the history of this one, or 0 if that is unknown. Force does not change it.
     #[prost(fixed64, tag = "23")]
     pub origin: u64,
-    /// Not set by versions without holds.
     #[prost(message, optional, tag = "24")]
     pub holds: ::core::option::Option<HoldsStatus>,
     /// Whether the agent is an observer. If "through" is empty, it reaches no member that has a majority, and the fields
@@ -935,7 +900,6 @@ pub struct StatusResponse {
     /// position may then be those of an empty group that it is about to give up.
     #[prost(bool, tag = "33")]
     pub provisional: bool,
-    /// Not set by version 0.1.1 and earlier. These ignore MessageId, and the fields "list", "values" and "once" of Listen.
     #[prost(message, optional, tag = "34")]
     pub features: ::core::option::Option<Features>,
     /// The addresses of --join, while the agent is in no group and no node has answered there.
@@ -944,17 +908,16 @@ pub struct StatusResponse {
     /// The lease of the group in milliseconds, or 0 if it is unknown.
     #[prost(uint64, tag = "36")]
     pub lease_ms: u64,
-    /// Not set by version 0.1.2 and earlier, nor by an agent that waits for its list of machines.
     #[prost(message, optional, tag = "37")]
     pub readiness: ::core::option::Option<Readiness>,
-    /// Not set by version 0.1.5 and earlier, nor by an agent that does not know the current members.
+    /// Not set by an agent that does not know the current members.
     #[prost(message, optional, tag = "38")]
     pub majority: ::core::option::Option<Majority>,
     /// Set while the machine of the agent is unfit to vote.
     #[prost(message, optional, tag = "39")]
     pub unfit: ::core::option::Option<Unfitness>,
     /// The members whose answers the oldest open changes of values, jobs, holds and the order lack. Any member can be
-    /// listed for a moment. Not set for a local request, nor by version 0.1.5 and earlier.
+    /// listed for a moment. Not set for a local request.
     #[prost(string, repeated, tag = "40")]
     pub awaited_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1010,21 +973,15 @@ pub struct Doubt {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Features {
-    /// Whether the agent is in a group whose members all keep the ids of ordered messages.
+    /// Whether the agent can recognize an ordered message that is repeated. It has to be in a group for that.
     #[prost(bool, tag = "1")]
     pub send_ids: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldsStatus {
     /// Number of holds in the group.
     #[prost(uint64, tag = "1")]
     pub count: u64,
-    /// Whether SwitchHolds has turned them off.
-    #[prost(bool, tag = "2")]
-    pub off: bool,
-    /// A member, or a node that wants to become one, whose version has no holds. Clients then get ordinary locks.
-    #[prost(string, tag = "3")]
-    pub old_member: ::prost::alloc::string::String,
     /// Time until a new group without data directories grants locks, in milliseconds. Clients of the former group may
     /// run until then. Not set before the agent is in a group.
     #[prost(uint64, optional, tag = "4")]
@@ -1049,7 +1006,7 @@ pub struct OrderWait {
     pub member: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub waited_ms: u64,
-    /// All members that the next message waits for. Version 0.1.3 and earlier set neither this nor the following fields.
+    /// All members that the next message waits for.
     #[prost(string, repeated, tag = "3")]
     pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The first messages that wait, in their order, without positions. A long payload is cut off.
@@ -1117,7 +1074,7 @@ pub struct Finding {
     #[prost(string, tag = "6")]
     pub cause: ::prost::alloc::string::String,
     /// The part of `text` that says what the check has found. It may quote another message, such as the error of a link.
-    /// This field and the next two are empty for the obstacle of a lock, and in the answers of agents up to version 0.1.4.
+    /// This field and the next two are empty for the obstacle of a lock.
     #[prost(string, tag = "7")]
     pub observation: ::prost::alloc::string::String,
     /// The part of `text` that says what to do, if there is one.
@@ -1218,7 +1175,7 @@ pub struct Certificate {
     #[prost(uint64, tag = "3")]
     pub valid_until: u64,
     /// Certificate that the agent presents to others. The agent reads its files every ten seconds, and keeps the previous
-    /// certificate if they have a problem. Older agents do not set this.
+    /// certificate if they have a problem.
     #[prost(message, optional, boxed, tag = "4")]
     pub in_use: ::core::option::Option<::prost::alloc::boxed::Box<Certificate>>,
 }
@@ -1240,8 +1197,7 @@ pub struct PublishRequest {
 /// Makes a message safe to repeat: readers get it once, and the repetition gets the answer of the first attempt. An id
 /// counts for 10,000 ordered messages, or while a published message is stored on the same topic.
 ///
-/// Unless "is_new" is set, the call fails with ALREADY_EXISTS if the id belongs to another content, and with
-/// FAILED_PRECONDITION while a node runs a version without ids.
+/// Unless "is_new" is set, the call fails with ALREADY_EXISTS if the id belongs to another content.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MessageId {
     /// Name that the sender has chosen: 1 to 255 bytes without control characters.
@@ -1258,7 +1214,7 @@ pub struct MessageId {
     #[prost(message, optional, tag = "4")]
     pub repetition: ::core::option::Option<Repetition>,
     /// The sender numbers its messages in order. If the agent has forgotten an id, but knows a later one of the
-    /// series, the call fails with OUT_OF_RANGE instead of sending the message again. Version 0.1.2 ignores this.
+    /// series, the call fails with OUT_OF_RANGE instead of sending the message again.
     #[prost(bool, tag = "5")]
     pub is_sequential: bool,
 }
@@ -1282,12 +1238,11 @@ pub struct RetainRequest {
     #[prost(bool, tag = "2")]
     pub remove: bool,
     /// The caller holds a lock. The change outranks all that were answered with this field before, and the agent answers
-    /// when all members have it. After 10 seconds, the call fails, and may be repeated with its id. This field has no
-    /// effect while the agent or a member runs version 0.1.3 or earlier.
+    /// when all members have it. After 10 seconds, the call fails, and may be repeated with its id.
     #[prost(bool, tag = "3")]
     pub under_lock: bool,
     /// With "under_lock": the deadline of that lock, as in Granted, or 0. From then on, the agent refuses the change with
-    /// ABORTED. Repeat the call if the lock was renewed meanwhile. Version 0.1.4 and earlier ignore this field.
+    /// ABORTED. Repeat the call if the lock was renewed meanwhile.
     #[prost(uint64, tag = "4")]
     pub deadline_ns: u64,
 }
@@ -1329,7 +1284,7 @@ pub struct ValuesResponse {
     /// Whether "under_lock" has had its effect. The answer is then current.
     #[prost(bool, tag = "5")]
     pub is_exchanged: bool,
-    /// With "is_exchanged": identifies this run of the agent. Not set by version 0.1.4.
+    /// With "is_exchanged": identifies this run of the agent.
     #[prost(fixed64, tag = "6")]
     pub exchanged_by: u64,
 }
@@ -1346,9 +1301,6 @@ pub struct ExchangeValuesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExchangeValuesResponse {
-    /// False if a member runs a version without exchanges.
-    #[prost(bool, tag = "1")]
-    pub is_exchanged: bool,
     /// The values and removals on the topics, after the exchange.
     #[prost(message, repeated, tag = "2")]
     pub versions: ::prost::alloc::vec::Vec<TopicVersion>,
@@ -1392,10 +1344,10 @@ pub struct PublishResponse {
     /// Whether a message with this id was published before. Without an audience, "sequence" is then that of the first one.
     #[prost(bool, tag = "3")]
     pub is_repetition: bool,
-    /// For Publish: the topic has a value, which this message leaves unchanged. Not set by version 0.1.2.
+    /// For Publish: the topic has a value, which this message leaves unchanged.
     #[prost(bool, tag = "4")]
     pub keeps_value: bool,
-    /// For a removal: the agent had no value on the topic. Not set by version 0.1.3 and earlier.
+    /// For a removal: the agent had no value on the topic.
     #[prost(bool, tag = "5")]
     pub had_no_value: bool,
     /// For a change under a lock: as in ValuesResponse.
@@ -1451,8 +1403,8 @@ pub struct Rumor {
     /// sequence.
     #[prost(bytes = "bytes", tag = "7")]
     pub instance: ::prost::bytes::Bytes,
-    /// Time of publication in milliseconds since 1970, on the clock of the publisher. If version 0.1.1 or earlier has
-    /// published or passed on the message, this is an estimate of this agent.
+    /// Time of publication in milliseconds since 1970, on the clock of the publisher. If the publisher has not
+    /// stated it, this is an estimate of this agent.
     #[prost(uint64, tag = "8")]
     pub time_ms: u64,
     /// Set if the message is the value of its topic: 16 bytes that sort from old to new. A value that the agent has not
@@ -1511,7 +1463,7 @@ pub struct PublishedBatch {
     /// Numbers of the next messages, as in PublishResponse.
     #[prost(uint64, repeated, tag = "1")]
     pub sequences: ::prost::alloc::vec::Vec<u64>,
-    /// Indexes of those that were published before with their ids. Version 0.1.2 sets neither this field nor the next.
+    /// Indexes of those that were published before with their ids.
     #[prost(uint32, repeated, tag = "2")]
     pub repetitions: ::prost::alloc::vec::Vec<u32>,
     /// As in PublishResponse, for any of these messages.
@@ -1519,7 +1471,7 @@ pub struct PublishedBatch {
     pub keeps_value: bool,
     /// How many of the last answered messages of the call may be lost if this agent ends now, because no other agent has
     /// confirmed the first of them. A batch without sequences reports that the number has fallen. An agent that is its
-    /// whole group reports 0 before an orderly stop. Only set on request, and not by version 0.1.3 and earlier.
+    /// whole group reports 0 before an orderly stop. Only set on request.
     #[prost(uint64, optional, tag = "4")]
     pub unconfirmed: ::core::option::Option<u64>,
 }
@@ -1539,14 +1491,14 @@ pub struct ListenRequest {
     #[prost(bool, tag = "10")]
     pub once: bool,
     /// For the Rust and Python clients, which know the format of cursors: the client keeps the topics and versions of its
-    /// values, and adds them to the cursor of its next call. The cursors of events omit them. Version 0.1.2 ignores this.
+    /// values, and adds them to the cursor of its next call. The cursors of events omit them.
     #[prost(bool, tag = "11")]
     pub tracks_values: bool,
-    /// Let one Rumor carry several messages, which is faster for the lines of a pipe. Version 0.1.4 ignores this.
+    /// Let one Rumor carry several messages, which is faster for the lines of a pipe.
     #[prost(bool, tag = "12")]
     pub blocks: bool,
     /// With "once" and a cursor: the "end" of the first event of the interrupted call, so that this one ends with the same
-    /// messages. The call fails with OUT_OF_RANGE if the agent no longer knows them. Version 0.1.5 ignores this.
+    /// messages. The call fails with OUT_OF_RANGE if the agent no longer knows them.
     #[prost(bytes = "bytes", tag = "13")]
     pub end: ::prost::bytes::Bytes,
     /// Not set: all topics.
@@ -1567,7 +1519,7 @@ pub mod listen_request {
         /// All topics that match. A "\*" stands for any text, which may be empty or contain "/".
         #[prost(string, tag = "2")]
         Pattern(::prost::alloc::string::String),
-        /// Each message on any of these, once. Version 0.1.1 takes this for all topics.
+        /// Each message on any of these, once.
         #[prost(message, tag = "8")]
         List(super::TopicList),
     }
@@ -1614,10 +1566,10 @@ pub struct ListenEvent {
     #[prost(uint64, tag = "6")]
     pub kept_values: u64,
     /// Set in the first event of a call without a cursor if messages on its topics may no longer be stored: since the time
-    /// of "since_ms", or after the first message of "last" or "once". Version 0.1.5 sets it only for "since_ms".
+    /// of "since_ms", or after the first message of "last" or "once".
     #[prost(bool, tag = "7")]
     pub is_incomplete: bool,
-    /// Opaque. Set in the first event of a call with "once", except by version 0.1.5 and earlier.
+    /// Opaque. Set in the first event of a call with "once".
     #[prost(bytes = "bytes", tag = "8")]
     pub end: ::prost::bytes::Bytes,
 }
@@ -1646,7 +1598,7 @@ pub struct SendResponse {
     /// Position of the message, counted from 1.
     #[prost(uint64, tag = "1")]
     pub position: u64,
-    /// Whether a message with this id was sent before. The position is then that of the first one. Not set by version 0.1.2.
+    /// Whether a message with this id was sent before. The position is then that of the first one.
     #[prost(bool, tag = "2")]
     pub is_repetition: bool,
 }
@@ -1677,7 +1629,7 @@ pub struct DeliveriesRequest {
     /// because its positions are unrelated.
     #[prost(uint64, tag = "1")]
     pub from: u64,
-    /// Let one Delivery carry several messages, which is faster for the lines of a pipe. Version 0.1.4 ignores this.
+    /// Let one Delivery carry several messages, which is faster for the lines of a pipe.
     #[prost(bool, tag = "2")]
     pub blocks: bool,
 }
@@ -1714,8 +1666,7 @@ pub struct Message {
     /// Lamport time of the message.
     #[prost(uint64, tag = "2")]
     pub time: u64,
-    /// Name of the agent through which it was sent. Beside version 0.1.1 or earlier, the message of an observer may name
-    /// the member that has passed it on.
+    /// Name of the agent through which it was sent.
     #[prost(string, tag = "3")]
     pub sender: ::prost::alloc::string::String,
     /// Number of the message, counted per member. The message of an observer has a number of the member that passed it on.
@@ -1753,7 +1704,7 @@ pub struct ForceRequest {
     /// be the member itself with another group key. Also continue if agents that may have newer data do not answer.
     #[prost(bool, tag = "2")]
     pub anyway: bool,
-    /// The fencing tokens of the new group exceed this one, too. Agents before version 0.1.3 ignore it.
+    /// The fencing tokens of the new group exceed this one, too.
     #[prost(uint64, tag = "3")]
     pub fence_above: u64,
     /// Set by the agent that passes the call on.
@@ -1838,7 +1789,7 @@ pub struct DrainRequest {
     /// After this time, in milliseconds, the agent stops the remaining commands. It replaces an earlier limit.
     #[prost(uint64, tag = "1")]
     pub limit_ms: u64,
-    /// After the drain, the agent stops as after SIGTERM, so the group expects it back. Agents up to 0.1.5 ignore this, and leave.
+    /// After the drain, the agent stops as after SIGTERM, so the group expects it back.
     #[prost(bool, tag = "2")]
     pub keeps_vote: bool,
 }
@@ -2044,10 +1995,10 @@ pub mod agent_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value,
+        clippy::let_unit_value
     )]
-    use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug, Clone)]
     pub struct AgentClient<T> {
@@ -2076,14 +2027,13 @@ pub mod agent_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
                 >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AgentClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2131,21 +2081,13 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::LockEvent>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Lock",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Lock");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Lock"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Lock"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Releases a lock, and returns once the next client can acquire it. The call that holds the lock ends.
@@ -2153,122 +2095,77 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Unlock",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Unlock");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a lock like Unlock, for a client that has not started its work. The run of a job is withdrawn, so it
-        /// uses up no attempt. Version 0.1.5 and earlier fail with UNIMPLEMENTED.
+        /// uses up no attempt.
         pub async fn decline(
             &mut self,
             request: impl tonic::IntoRequest<super::DeclineRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Decline",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Decline");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Decline"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Decline"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
         /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
-        /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
+        /// holder that goes on keeps its lock. An unknown ticket is ignored.
         pub async fn report_stopping(
             &mut self,
             request: impl tonic::IntoRequest<super::StoppingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::StoppingResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::StoppingResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ReportStopping",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportStopping");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportStopping"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
-        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client. Version 0.1.4 and
-        /// earlier fail with UNIMPLEMENTED.
+        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client.
         pub async fn deadline(
             &mut self,
             request: impl tonic::IntoRequest<super::DeadlineRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeadlineResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::DeadlineResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Deadline",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Deadline");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deadline"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deadline"));
             self.inner.unary(req, path, codec).await
         }
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
-        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
-        /// not available, or if a member has no data directory.
+        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if a member
+        /// has no data directory.
         pub async fn detach(
             &mut self,
             request: impl tonic::IntoRequest<super::LockRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Detach",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Detach");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Detach"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Detach"));
             self.inner.unary(req, path, codec).await
         }
         /// Lets a hold last for its time to live again, counted from the moment at which this call was sent. Any agent
@@ -2277,21 +2174,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Renew",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Renew");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Renew"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Renew"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
@@ -2300,96 +2189,45 @@ pub mod agent_client {
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReleaseResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Release",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Release");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Release"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Release"));
             self.inner.unary(req, path, codec).await
         }
         /// Tells all holders of a lock to stop, wherever they run. The next client gets the lock when they have released it,
-        /// or when their deadlines have passed. Fails with FAILED_PRECONDITION while a member runs a version without holds.
+        /// or when their deadlines have passed.
         pub async fn r#break(
             &mut self,
             request: impl tonic::IntoRequest<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Break",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Break");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
             self.inner.unary(req, path, codec).await
         }
-        /// Like Break, for the holder that BreakRequest.holder names. Earlier versions would ignore that field in Break.
+        /// Like Break, but fails with INVALID_ARGUMENT unless BreakRequest.holder is set.
         pub async fn break_holder(
             &mut self,
             request: impl tonic::IntoRequest<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/BreakHolder",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/BreakHolder");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "BreakHolder"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
-        /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
-        pub async fn switch_holds(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SwitchHoldsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SwitchHoldsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/SwitchHolds",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SwitchHolds"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the locks that are in use or were used recently.
@@ -2397,46 +2235,27 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LocksRequest>,
         ) -> std::result::Result<tonic::Response<super::LocksResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Locks",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Locks");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Locks"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Locks"));
             self.inner.unary(req, path, codec).await
         }
         /// Asks the members who holds one lock. It takes one round trip, or half a second if a member does not answer.
         pub async fn holders(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::HoldersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::HoldersResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Holders",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Holders");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Holders"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Holders"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the jobs, see LockRequest.job.
@@ -2444,21 +2263,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::JobsRequest>,
         ) -> std::result::Result<tonic::Response<super::JobsResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Jobs",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Jobs");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Jobs"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Jobs"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes the record of a job, so that the next call runs it. Fails with NOT_FOUND if there is none, and with
@@ -2466,72 +2277,41 @@ pub mod agent_client {
         pub async fn forget_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForgetJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ForgetJobResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ForgetJob",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ForgetJob");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
         pub async fn pause_job(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::PauseJobResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/PauseJob",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/PauseJob");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         pub async fn report_leftover(
             &mut self,
             request: impl tonic::IntoRequest<super::LeftoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LeftoverResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::LeftoverResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ReportLeftover",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportLeftover");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportLeftover"));
@@ -2542,25 +2322,14 @@ pub mod agent_client {
         pub async fn members(
             &mut self,
             request: impl tonic::IntoRequest<super::MembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::MembersResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::MembersResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Members",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Members");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Members"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Members"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the state of this agent.
@@ -2568,46 +2337,27 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Status",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Status");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Status"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Status"));
             self.inner.unary(req, path, codec).await
         }
         /// Tests the disk, the certificate and the links of this agent.
         pub async fn examine(
             &mut self,
             request: impl tonic::IntoRequest<super::ExamineRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExamineResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ExamineResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Examine",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Examine");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Examine"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Examine"));
             self.inner.unary(req, path, codec).await
         }
         /// Checks the agent, the other members and the jobs, and says how to solve each problem. `roundelay doctor` prints the answer.
@@ -2615,46 +2365,27 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Diagnose",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Diagnose");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Diagnose"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Diagnose"));
             self.inner.unary(req, path, codec).await
         }
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
         pub async fn publish(
             &mut self,
             request: impl tonic::IntoRequest<super::PublishRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PublishResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Publish",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Publish");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Publish"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Publish"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the messages on a topic, or on all topics, that arrive from now on, including those published here.
@@ -2665,21 +2396,13 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Rumor>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Subscribe",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Subscribe");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Subscribe"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Subscribe"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
@@ -2690,18 +2413,12 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::PublishedBatch>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/PublishStream",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/PublishStream");
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PublishStream"));
@@ -2717,48 +2434,29 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::ListenEvent>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Listen",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Listen");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
         /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
-        /// topics or 64 MiB of values, and with FAILED_PRECONDITION while a node runs a version without values.
+        /// topics or 64 MiB of values.
         pub async fn retain(
             &mut self,
             request: impl tonic::IntoRequest<super::RetainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PublishResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Retain",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Retain");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the value of a topic, or one page of the values that match a pattern.
@@ -2766,21 +2464,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ValuesRequest>,
         ) -> std::result::Result<tonic::Response<super::ValuesResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Values",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Values");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
             self.inner.unary(req, path, codec).await
         }
         /// Tells the agent how far a subscriber has got, so that the dashboard can show its lag. Repeat the call every few
@@ -2788,22 +2478,13 @@ pub mod agent_client {
         pub async fn report_progress(
             &mut self,
             request: impl tonic::IntoRequest<super::Progress>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProgressResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ReportProgress",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportProgress");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportProgress"));
@@ -2814,21 +2495,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SendRequest>,
         ) -> std::result::Result<tonic::Response<super::SendResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Send",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Send");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Send"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Send"));
             self.inner.unary(req, path, codec).await
         }
         /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
@@ -2841,21 +2514,14 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::SentBatch>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/SendStream",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/SendStream");
             let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
             self.inner.streaming(req, path, codec).await
         }
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
@@ -2869,72 +2535,46 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Delivery>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Deliveries",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Deliveries");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deliveries"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deliveries"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
         /// the others does not. Any agent accepts the call, and passes it to the one with the newest data. That is a former
-        /// member if no member is left. Before version 0.1.3, only a member accepts it.
+        /// member if no member is left.
         pub async fn force(
             &mut self,
             request: impl tonic::IntoRequest<super::ForceRequest>,
         ) -> std::result::Result<tonic::Response<super::ForceResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Force",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Force");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Force"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Force"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the newest view that this agent has heard of, and the age of its own data. Since version 0.1.3.
+        /// Returns the newest view that this agent has heard of, and the age of its own data.
         pub async fn last_view(
             &mut self,
             request: impl tonic::IntoRequest<super::LastViewRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LastViewResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::LastViewResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/LastView",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/LastView");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "LastView"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "LastView"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
@@ -2944,70 +2584,45 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetRequest>,
         ) -> std::result::Result<tonic::Response<super::ForgetResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Forget",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Forget");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
             self.inner.unary(req, path, codec).await
         }
         /// Like Forget, for all nodes that this agent knows to be dead, also those that Members no longer lists.
         pub async fn forget_dead(
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetDeadRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForgetDeadResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ForgetDeadResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ForgetDead",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ForgetDead");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetDead"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetDead"));
             self.inner.unary(req, path, codec).await
         }
         /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
-        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, with
-        /// UNAVAILABLE without a majority, and with FAILED_PRECONDITION while a member runs a version without roles.
+        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, and with
+        /// UNAVAILABLE without a majority.
         pub async fn resize(
             &mut self,
             request: impl tonic::IntoRequest<super::ResizeRequest>,
         ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Resize",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Resize");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
@@ -3017,21 +2632,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Join",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Join");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
@@ -3040,21 +2647,13 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LeaveRequest>,
         ) -> std::result::Result<tonic::Response<super::LeaveResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Leave",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Leave");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Leave"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Leave"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
@@ -3066,21 +2665,13 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Draining>>,
             tonic::Status,
         > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/Drain",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Drain");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
@@ -3088,22 +2679,14 @@ pub mod agent_client {
         pub async fn cancel_drain(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelDrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelDrainResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::CancelDrainResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/CancelDrain",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/CancelDrain");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "CancelDrain"));
@@ -3114,118 +2697,70 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::TakeHoldRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/TakeHold",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/TakeHold");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "TakeHold"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "TakeHold"));
             self.inner.unary(req, path, codec).await
         }
         /// Renews many holds, as Renew does.
         pub async fn renew_holds(
             &mut self,
             request: impl tonic::IntoRequest<super::RenewHoldsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RenewHoldsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::RenewHoldsResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/RenewHolds",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/RenewHolds");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "RenewHolds"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "RenewHolds"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a hold whose client has stopped.
         pub async fn end_hold(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReleaseResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/EndHold",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/EndHold");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "EndHold"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "EndHold"));
             self.inner.unary(req, path, codec).await
         }
         /// Records the result of a job whose lock has become a hold.
         pub async fn finish_job(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/FinishJob",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/FinishJob");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Withdraws the run of a job whose client has not started.
         pub async fn withdraw_run(
             &mut self,
             request: impl tonic::IntoRequest<super::WithdrawRunRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishJobResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/WithdrawRun",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/WithdrawRun");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "WithdrawRun"));
@@ -3235,47 +2770,28 @@ pub mod agent_client {
         pub async fn sent_ids(
             &mut self,
             request: impl tonic::IntoRequest<super::SentIdsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SentIdsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status> {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/SentIds",
-            );
+            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/SentIds");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
+            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
         pub async fn exchange_values(
             &mut self,
             request: impl tonic::IntoRequest<super::ExchangeValuesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExchangeValuesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+        ) -> std::result::Result<tonic::Response<super::ExchangeValuesResponse>, tonic::Status>
+        {
+            self.inner.ready().await.map_err(|e| {
+                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
+            })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ExchangeValues",
-            );
+            let path =
+                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ExchangeValues");
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ExchangeValues"));
@@ -3290,7 +2806,7 @@ pub mod agent_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value,
+        clippy::let_unit_value
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AgentServer.
@@ -3299,8 +2815,7 @@ pub mod agent_server {
         /// Server streaming response type for the Lock method.
         type LockStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::LockEvent, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Acquires a lock and holds it for as long as the call lasts. The stream has these events: waiting; granted;
         /// renewed, repeatedly; lost, if the group continues without this client. If the lock is not available within
@@ -3318,34 +2833,27 @@ pub mod agent_server {
             request: tonic::Request<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
         /// Releases a lock like Unlock, for a client that has not started its work. The run of a job is withdrawn, so it
-        /// uses up no attempt. Version 0.1.5 and earlier fail with UNIMPLEMENTED.
+        /// uses up no attempt.
         async fn decline(
             &self,
             request: tonic::Request<super::DeclineRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status>;
         /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
         /// the release until grace_ms after this call, or for two seconds if that is longer. The call changes nothing else: a
-        /// holder that goes on keeps its lock. An unknown ticket is ignored. Version 0.1.3 and earlier fail with UNIMPLEMENTED.
+        /// holder that goes on keeps its lock. An unknown ticket is ignored.
         async fn report_stopping(
             &self,
             request: tonic::Request<super::StoppingRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::StoppingResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::StoppingResponse>, tonic::Status>;
         /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
-        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client. Version 0.1.4 and
-        /// earlier fail with UNIMPLEMENTED.
+        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client.
         async fn deadline(
             &self,
             request: tonic::Request<super::DeadlineRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::DeadlineResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::DeadlineResponse>, tonic::Status>;
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
-        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if holds are
-        /// not available, or if a member has no data directory.
+        /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if a member
+        /// has no data directory.
         async fn detach(
             &self,
             request: tonic::Request<super::LockRequest>,
@@ -3364,25 +2872,16 @@ pub mod agent_server {
             request: tonic::Request<super::HoldRequest>,
         ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status>;
         /// Tells all holders of a lock to stop, wherever they run. The next client gets the lock when they have released it,
-        /// or when their deadlines have passed. Fails with FAILED_PRECONDITION while a member runs a version without holds.
+        /// or when their deadlines have passed.
         async fn r#break(
             &self,
             request: tonic::Request<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status>;
-        /// Like Break, for the holder that BreakRequest.holder names. Earlier versions would ignore that field in Break.
+        /// Like Break, but fails with INVALID_ARGUMENT unless BreakRequest.holder is set.
         async fn break_holder(
             &self,
             request: tonic::Request<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status>;
-        /// Turns holds on or off for the whole group. While they are off, running clients return to ordinary locks. Before a
-        /// downgrade, repeat the call until no hold remains. Fails with FAILED_PRECONDITION while a detached hold exists.
-        async fn switch_holds(
-            &self,
-            request: tonic::Request<super::SwitchHoldsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SwitchHoldsResponse>,
-            tonic::Status,
-        >;
         /// Lists the locks that are in use or were used recently.
         async fn locks(
             &self,
@@ -3403,26 +2902,17 @@ pub mod agent_server {
         async fn forget_job(
             &self,
             request: tonic::Request<super::ForgetJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForgetJobResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ForgetJobResponse>, tonic::Status>;
         /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
         async fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::PauseJobResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::PauseJobResponse>, tonic::Status>;
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         async fn report_leftover(
             &self,
             request: tonic::Request<super::LeftoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LeftoverResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::LeftoverResponse>, tonic::Status>;
         /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
         /// unless the group is short of members.
         async fn members(
@@ -3452,8 +2942,7 @@ pub mod agent_server {
         /// Server streaming response type for the Subscribe method.
         type SubscribeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Rumor, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Returns the messages on a topic, or on all topics, that arrive from now on, including those published here.
         async fn subscribe(
@@ -3463,22 +2952,17 @@ pub mod agent_server {
         /// Server streaming response type for the PublishStream method.
         type PublishStreamStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::PublishedBatch, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
         async fn publish_stream(
             &self,
             request: tonic::Request<tonic::Streaming<super::PublishBatch>>,
-        ) -> std::result::Result<
-            tonic::Response<Self::PublishStreamStream>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<Self::PublishStreamStream>, tonic::Status>;
         /// Server streaming response type for the Listen method.
         type ListenStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ListenEvent, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
         /// continues after the event, also at a restarted agent or at another one. The first event has only a cursor. If the
@@ -3489,7 +2973,7 @@ pub mod agent_server {
         ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
         /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
-        /// topics or 64 MiB of values, and with FAILED_PRECONDITION while a node runs a version without values.
+        /// topics or 64 MiB of values.
         async fn retain(
             &self,
             request: tonic::Request<super::RetainRequest>,
@@ -3504,10 +2988,7 @@ pub mod agent_server {
         async fn report_progress(
             &self,
             request: tonic::Request<super::Progress>,
-        ) -> std::result::Result<
-            tonic::Response<super::ProgressResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status>;
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         async fn send(
             &self,
@@ -3516,8 +2997,7 @@ pub mod agent_server {
         /// Server streaming response type for the SendStream method.
         type SendStreamStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SentBatch, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
         /// the same order, but the batches of answers can have other sizes. An error ends the call, and its outcome applies to
@@ -3529,8 +3009,7 @@ pub mod agent_server {
         /// Server streaming response type for the Deliveries method.
         type DeliveriesStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Delivery, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
         /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
@@ -3544,19 +3023,16 @@ pub mod agent_server {
         /// still running, there will be two groups that grant the same locks. The other members continue as a new group, in
         /// which messages may be missing. Fails with FAILED_PRECONDITION if one of the given members responds, or if one of
         /// the others does not. Any agent accepts the call, and passes it to the one with the newest data. That is a former
-        /// member if no member is left. Before version 0.1.3, only a member accepts it.
+        /// member if no member is left.
         async fn force(
             &self,
             request: tonic::Request<super::ForceRequest>,
         ) -> std::result::Result<tonic::Response<super::ForceResponse>, tonic::Status>;
-        /// Returns the newest view that this agent has heard of, and the age of its own data. Since version 0.1.3.
+        /// Returns the newest view that this agent has heard of, and the age of its own data.
         async fn last_view(
             &self,
             request: tonic::Request<super::LastViewRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::LastViewResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::LastViewResponse>, tonic::Status>;
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
         /// NOT_FOUND if no such member is known, and with FAILED_PRECONDITION if it is running, or if the group has no
         /// majority without it.
@@ -3568,13 +3044,10 @@ pub mod agent_server {
         async fn forget_dead(
             &self,
             request: tonic::Request<super::ForgetDeadRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ForgetDeadResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ForgetDeadResponse>, tonic::Status>;
         /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
-        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, with
-        /// UNAVAILABLE without a majority, and with FAILED_PRECONDITION while a member runs a version without roles.
+        /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, and with
+        /// UNAVAILABLE without a majority.
         async fn resize(
             &self,
             request: tonic::Request<super::ResizeRequest>,
@@ -3595,8 +3068,7 @@ pub mod agent_server {
         /// Server streaming response type for the Drain method.
         type DrainStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Draining, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
         /// agent waits for, and ends when it has left. Cancelling the call does not stop the agent from leaving.
@@ -3609,10 +3081,7 @@ pub mod agent_server {
         async fn cancel_drain(
             &self,
             request: tonic::Request<super::CancelDrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CancelDrainResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::CancelDrainResponse>, tonic::Status>;
         /// Stores a lock that this member has granted as a hold. The caller then releases the grant.
         async fn take_hold(
             &self,
@@ -3622,10 +3091,7 @@ pub mod agent_server {
         async fn renew_holds(
             &self,
             request: tonic::Request<super::RenewHoldsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RenewHoldsResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::RenewHoldsResponse>, tonic::Status>;
         /// Releases a hold whose client has stopped.
         async fn end_hold(
             &self,
@@ -3635,18 +3101,12 @@ pub mod agent_server {
         async fn finish_job(
             &self,
             request: tonic::Request<super::FinishJobRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishJobResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status>;
         /// Withdraws the run of a job whose client has not started.
         async fn withdraw_run(
             &self,
             request: tonic::Request<super::WithdrawRunRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FinishJobResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status>;
         /// Returns the ids of the last ordered messages, for a member that lacks these messages after a restart of the group.
         async fn sent_ids(
             &self,
@@ -3656,10 +3116,7 @@ pub mod agent_server {
         async fn exchange_values(
             &self,
             request: tonic::Request<super::ExchangeValuesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExchangeValuesResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ExchangeValuesResponse>, tonic::Status>;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -3683,10 +3140,7 @@ pub mod agent_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3741,24 +3195,17 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Lock" => {
                     #[allow(non_camel_case_types)]
                     struct LockSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::ServerStreamingService<super::LockRequest>
-                    for LockSvc<T> {
+                    impl<T: Agent> tonic::server::ServerStreamingService<super::LockRequest> for LockSvc<T> {
                         type Response = super::LockEvent;
                         type ResponseStream = T::LockStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::lock(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::lock(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -3787,21 +3234,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Unlock" => {
                     #[allow(non_camel_case_types)]
                     struct UnlockSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::UnlockRequest>
-                    for UnlockSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::UnlockRequest> for UnlockSvc<T> {
                         type Response = super::UnlockResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UnlockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::unlock(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::unlock(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -3830,21 +3271,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Decline" => {
                     #[allow(non_camel_case_types)]
                     struct DeclineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DeclineRequest>
-                    for DeclineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DeclineRequest> for DeclineSvc<T> {
                         type Response = super::UnlockResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeclineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::decline(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::decline(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -3873,21 +3308,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportStopping" => {
                     #[allow(non_camel_case_types)]
                     struct ReportStoppingSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::StoppingRequest>
-                    for ReportStoppingSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::StoppingRequest> for ReportStoppingSvc<T> {
                         type Response = super::StoppingResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StoppingRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::report_stopping(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::report_stopping(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -3916,21 +3346,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Deadline" => {
                     #[allow(non_camel_case_types)]
                     struct DeadlineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DeadlineRequest>
-                    for DeadlineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DeadlineRequest> for DeadlineSvc<T> {
                         type Response = super::DeadlineResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeadlineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::deadline(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::deadline(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -3959,21 +3383,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Detach" => {
                     #[allow(non_camel_case_types)]
                     struct DetachSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LockRequest>
-                    for DetachSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LockRequest> for DetachSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::detach(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::detach(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4002,21 +3420,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Renew" => {
                     #[allow(non_camel_case_types)]
                     struct RenewSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
-                    for RenewSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for RenewSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::renew(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::renew(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4045,21 +3457,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Release" => {
                     #[allow(non_camel_case_types)]
                     struct ReleaseSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
-                    for ReleaseSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for ReleaseSvc<T> {
                         type Response = super::ReleaseResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::release(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::release(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4088,21 +3494,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Break" => {
                     #[allow(non_camel_case_types)]
                     struct BreakSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
-                    for BreakSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest> for BreakSvc<T> {
                         type Response = super::BreakResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BreakRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::r#break(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::r#break(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4131,21 +3531,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/BreakHolder" => {
                     #[allow(non_camel_case_types)]
                     struct BreakHolderSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
-                    for BreakHolderSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest> for BreakHolderSvc<T> {
                         type Response = super::BreakResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BreakRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::break_holder(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::break_holder(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4171,67 +3566,18 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
-                "/roundelay.client.v1.Agent/SwitchHolds" => {
-                    #[allow(non_camel_case_types)]
-                    struct SwitchHoldsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::SwitchHoldsRequest>
-                    for SwitchHoldsSvc<T> {
-                        type Response = super::SwitchHoldsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SwitchHoldsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::switch_holds(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SwitchHoldsSvc(inner);
-                        let codec = super::super::Codec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/roundelay.client.v1.Agent/Locks" => {
                     #[allow(non_camel_case_types)]
                     struct LocksSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LocksRequest>
-                    for LocksSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LocksRequest> for LocksSvc<T> {
                         type Response = super::LocksResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LocksRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::locks(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::locks(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4260,21 +3606,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Holders" => {
                     #[allow(non_camel_case_types)]
                     struct HoldersSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldersRequest>
-                    for HoldersSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldersRequest> for HoldersSvc<T> {
                         type Response = super::HoldersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::holders(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::holders(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4303,21 +3643,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Jobs" => {
                     #[allow(non_camel_case_types)]
                     struct JobsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::JobsRequest>
-                    for JobsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::JobsRequest> for JobsSvc<T> {
                         type Response = super::JobsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::JobsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::jobs(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::jobs(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4346,21 +3680,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ForgetJob" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetJobRequest>
-                    for ForgetJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetJobRequest> for ForgetJobSvc<T> {
                         type Response = super::ForgetJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::forget_job(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::forget_job(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4389,21 +3718,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/PauseJob" => {
                     #[allow(non_camel_case_types)]
                     struct PauseJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::PauseJobRequest>
-                    for PauseJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::PauseJobRequest> for PauseJobSvc<T> {
                         type Response = super::PauseJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PauseJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::pause_job(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::pause_job(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4432,21 +3755,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportLeftover" => {
                     #[allow(non_camel_case_types)]
                     struct ReportLeftoverSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LeftoverRequest>
-                    for ReportLeftoverSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LeftoverRequest> for ReportLeftoverSvc<T> {
                         type Response = super::LeftoverResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LeftoverRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::report_leftover(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::report_leftover(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4475,21 +3793,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Members" => {
                     #[allow(non_camel_case_types)]
                     struct MembersSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::MembersRequest>
-                    for MembersSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::MembersRequest> for MembersSvc<T> {
                         type Response = super::MembersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::MembersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::members(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::members(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4518,21 +3830,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::StatusRequest>
-                    for StatusSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::StatusRequest> for StatusSvc<T> {
                         type Response = super::StatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::status(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::status(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4561,21 +3867,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Examine" => {
                     #[allow(non_camel_case_types)]
                     struct ExamineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ExamineRequest>
-                    for ExamineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ExamineRequest> for ExamineSvc<T> {
                         type Response = super::ExamineResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExamineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::examine(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::examine(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4604,21 +3904,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Diagnose" => {
                     #[allow(non_camel_case_types)]
                     struct DiagnoseSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DiagnoseRequest>
-                    for DiagnoseSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DiagnoseRequest> for DiagnoseSvc<T> {
                         type Response = super::Diagnosis;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DiagnoseRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::diagnose(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::diagnose(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4647,21 +3941,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Publish" => {
                     #[allow(non_camel_case_types)]
                     struct PublishSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::PublishRequest>
-                    for PublishSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::PublishRequest> for PublishSvc<T> {
                         type Response = super::PublishResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PublishRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::publish(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::publish(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4690,24 +3978,17 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Subscribe" => {
                     #[allow(non_camel_case_types)]
                     struct SubscribeSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::ServerStreamingService<super::SubscribeRequest>
-                    for SubscribeSvc<T> {
+                    impl<T: Agent> tonic::server::ServerStreamingService<super::SubscribeRequest> for SubscribeSvc<T> {
                         type Response = super::Rumor;
                         type ResponseStream = T::SubscribeStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SubscribeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::subscribe(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::subscribe(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4736,24 +4017,18 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/PublishStream" => {
                     #[allow(non_camel_case_types)]
                     struct PublishStreamSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::StreamingService<super::PublishBatch>
-                    for PublishStreamSvc<T> {
+                    impl<T: Agent> tonic::server::StreamingService<super::PublishBatch> for PublishStreamSvc<T> {
                         type Response = super::PublishedBatch;
                         type ResponseStream = T::PublishStreamStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::PublishBatch>,
-                            >,
+                            request: tonic::Request<tonic::Streaming<super::PublishBatch>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::publish_stream(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::publish_stream(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4782,24 +4057,17 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Listen" => {
                     #[allow(non_camel_case_types)]
                     struct ListenSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::ServerStreamingService<super::ListenRequest>
-                    for ListenSvc<T> {
+                    impl<T: Agent> tonic::server::ServerStreamingService<super::ListenRequest> for ListenSvc<T> {
                         type Response = super::ListenEvent;
                         type ResponseStream = T::ListenStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListenRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::listen(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::listen(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4828,21 +4096,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Retain" => {
                     #[allow(non_camel_case_types)]
                     struct RetainSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::RetainRequest>
-                    for RetainSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::RetainRequest> for RetainSvc<T> {
                         type Response = super::PublishResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RetainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::retain(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::retain(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4871,21 +4133,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Values" => {
                     #[allow(non_camel_case_types)]
                     struct ValuesSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ValuesRequest>
-                    for ValuesSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ValuesRequest> for ValuesSvc<T> {
                         type Response = super::ValuesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ValuesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::values(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::values(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4914,21 +4170,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportProgress" => {
                     #[allow(non_camel_case_types)]
                     struct ReportProgressSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::Progress>
-                    for ReportProgressSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::Progress> for ReportProgressSvc<T> {
                         type Response = super::ProgressResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::Progress>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::report_progress(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::report_progress(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4957,21 +4208,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Send" => {
                     #[allow(non_camel_case_types)]
                     struct SendSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::SendRequest>
-                    for SendSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::SendRequest> for SendSvc<T> {
                         type Response = super::SendResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SendRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::send(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::send(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5000,22 +4245,18 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/SendStream" => {
                     #[allow(non_camel_case_types)]
                     struct SendStreamSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::StreamingService<super::SendBatch>
-                    for SendStreamSvc<T> {
+                    impl<T: Agent> tonic::server::StreamingService<super::SendBatch> for SendStreamSvc<T> {
                         type Response = super::SentBatch;
                         type ResponseStream = T::SendStreamStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::SendBatch>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::send_stream(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::send_stream(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5044,24 +4285,20 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Deliveries" => {
                     #[allow(non_camel_case_types)]
                     struct DeliveriesSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::ServerStreamingService<super::DeliveriesRequest>
-                    for DeliveriesSvc<T> {
+                    impl<T: Agent> tonic::server::ServerStreamingService<super::DeliveriesRequest>
+                        for DeliveriesSvc<T>
+                    {
                         type Response = super::Delivery;
                         type ResponseStream = T::DeliveriesStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeliveriesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::deliveries(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::deliveries(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5090,21 +4327,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Force" => {
                     #[allow(non_camel_case_types)]
                     struct ForceSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForceRequest>
-                    for ForceSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForceRequest> for ForceSvc<T> {
                         type Response = super::ForceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::force(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::force(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5133,21 +4364,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/LastView" => {
                     #[allow(non_camel_case_types)]
                     struct LastViewSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LastViewRequest>
-                    for LastViewSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LastViewRequest> for LastViewSvc<T> {
                         type Response = super::LastViewResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LastViewRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::last_view(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::last_view(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5176,21 +4401,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Forget" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetRequest>
-                    for ForgetSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetRequest> for ForgetSvc<T> {
                         type Response = super::ForgetResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::forget(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::forget(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5219,21 +4438,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ForgetDead" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetDeadSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetDeadRequest>
-                    for ForgetDeadSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetDeadRequest> for ForgetDeadSvc<T> {
                         type Response = super::ForgetDeadResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetDeadRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::forget_dead(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::forget_dead(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5262,21 +4476,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Resize" => {
                     #[allow(non_camel_case_types)]
                     struct ResizeSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ResizeRequest>
-                    for ResizeSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ResizeRequest> for ResizeSvc<T> {
                         type Response = super::ResizeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ResizeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::resize(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::resize(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5305,21 +4513,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Join" => {
                     #[allow(non_camel_case_types)]
                     struct JoinSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::JoinRequest>
-                    for JoinSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
                         type Response = super::JoinResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::JoinRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::join(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::join(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5348,21 +4550,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Leave" => {
                     #[allow(non_camel_case_types)]
                     struct LeaveSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LeaveRequest>
-                    for LeaveSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LeaveRequest> for LeaveSvc<T> {
                         type Response = super::LeaveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LeaveRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::leave(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::leave(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5391,24 +4587,17 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Drain" => {
                     #[allow(non_camel_case_types)]
                     struct DrainSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::ServerStreamingService<super::DrainRequest>
-                    for DrainSvc<T> {
+                    impl<T: Agent> tonic::server::ServerStreamingService<super::DrainRequest> for DrainSvc<T> {
                         type Response = super::Draining;
                         type ResponseStream = T::DrainStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future =
+                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DrainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::drain(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::drain(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5437,21 +4626,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/CancelDrain" => {
                     #[allow(non_camel_case_types)]
                     struct CancelDrainSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::CancelDrainRequest>
-                    for CancelDrainSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::CancelDrainRequest> for CancelDrainSvc<T> {
                         type Response = super::CancelDrainResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CancelDrainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::cancel_drain(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::cancel_drain(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5480,21 +4664,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/TakeHold" => {
                     #[allow(non_camel_case_types)]
                     struct TakeHoldSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::TakeHoldRequest>
-                    for TakeHoldSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::TakeHoldRequest> for TakeHoldSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TakeHoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::take_hold(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::take_hold(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5523,21 +4701,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/RenewHolds" => {
                     #[allow(non_camel_case_types)]
                     struct RenewHoldsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::RenewHoldsRequest>
-                    for RenewHoldsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::RenewHoldsRequest> for RenewHoldsSvc<T> {
                         type Response = super::RenewHoldsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RenewHoldsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::renew_holds(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::renew_holds(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5566,21 +4739,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/EndHold" => {
                     #[allow(non_camel_case_types)]
                     struct EndHoldSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
-                    for EndHoldSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for EndHoldSvc<T> {
                         type Response = super::ReleaseResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::end_hold(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::end_hold(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5609,21 +4776,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/FinishJob" => {
                     #[allow(non_camel_case_types)]
                     struct FinishJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::FinishJobRequest>
-                    for FinishJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::FinishJobRequest> for FinishJobSvc<T> {
                         type Response = super::FinishJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FinishJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::finish_job(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::finish_job(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5652,21 +4814,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/WithdrawRun" => {
                     #[allow(non_camel_case_types)]
                     struct WithdrawRunSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::WithdrawRunRequest>
-                    for WithdrawRunSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::WithdrawRunRequest> for WithdrawRunSvc<T> {
                         type Response = super::FinishJobResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::WithdrawRunRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::withdraw_run(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::withdraw_run(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5695,21 +4852,15 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/SentIds" => {
                     #[allow(non_camel_case_types)]
                     struct SentIdsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::SentIdsRequest>
-                    for SentIdsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::SentIdsRequest> for SentIdsSvc<T> {
                         type Response = super::SentIdsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SentIdsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::sent_ids(&inner, request).await
-                            };
+                            let fut = async move { <T as Agent>::sent_ids(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5738,23 +4889,16 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ExchangeValues" => {
                     #[allow(non_camel_case_types)]
                     struct ExchangeValuesSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::UnaryService<super::ExchangeValuesRequest>
-                    for ExchangeValuesSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ExchangeValuesRequest> for ExchangeValuesSvc<T> {
                         type Response = super::ExchangeValuesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExchangeValuesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Agent>::exchange_values(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Agent>::exchange_values(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5780,25 +4924,16 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(
+                        tonic::Status::GRPC_STATUS,
+                        (tonic::Code::Unimplemented as i32).into(),
+                    );
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
             }
         }
     }

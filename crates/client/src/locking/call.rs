@@ -8,7 +8,6 @@ use crate::{
     api::{
         Failure, Reply,
         v1::{self, lock_event::Kind},
-        versions,
     },
     connection::{Agent, NoAgent},
     connector::Connector,
@@ -106,7 +105,7 @@ impl LockCall {
         let request = v1::StoppingRequest { ticket };
         let mut calls = self.agent.calls.clone();
 
-        // Version 0.1.3 refuses the call. At worst, the lock then lasts until it expires.
+        // If the call fails, the lock lasts until it expires, at worst.
         tokio::spawn(async move { drop(calls.report_stopping(request).await) });
     }
 
@@ -217,7 +216,7 @@ impl LockCall {
             }
             Kind::Lost(lost) => {
                 self.stop_resuming();
-                self.is_broken |= versions::is_break(&lost);
+                self.is_broken |= lost.broken();
 
                 let v1::Lost { reason, deadline_ns, .. } = lost;
                 Some(CallEvent::Lost { reason, deadline: Some(Duration::from_nanos(deadline_ns)) })
@@ -251,14 +250,7 @@ impl LockCall {
             // The link only replaces a shared connection that has ended. Any other failure leads back here.
             let no_wait = Patience::within(Some(Duration::ZERO));
             let mut link = Link::when_running(connector, no_wait, |_| {}).await?;
-            let status = link.repeat(Policy::Prompt, greet).await?;
-
-            // An earlier version would take the request for a new one.
-            anyhow::ensure!(
-                !versions::lacks_holds(&status),
-                "{} runs a version without holds",
-                status.node
-            );
+            link.repeat(Policy::Prompt, greet).await?;
             Ok(Agent { waits_until: None, ..link.agent })
         };
         self.state = State::Connecting(connecting.boxed());

@@ -10,7 +10,7 @@ pub(super) async fn greet(link: &mut Link) -> anyhow::Result<v1::StatusResponse>
     anyhow::ensure!(link.agent.is_here, Misconfigured::new(format!("{NEED}, and omit --agent")));
 
     let asked = boot::now();
-    let status = link.status_for_locks(v1::StatusRequest { local: true }).await?;
+    let status = link.local_status().await?;
     if !shares_boot_clock(&status, asked) {
         let need =
             Explanation::either(NEED, "a lock needs an agent on this machine; start one here");
@@ -24,5 +24,5 @@ pub(super) async fn greet(link: &mut Link) -> anyhow::Result<v1::StatusResponse>
 /// Whether the deadlines of an agent refer to the boot clock of this machine.
 fn shares_boot_clock(status: &v1::StatusResponse, asked: Duration) -> bool {
     let read = Duration::from_nanos(status.clock_ns);
-    read.is_zero() || (asked..=boot::now()).contains(&read)
+    (asked..=boot::now()).contains(&read)
 }

@@ -75,8 +75,8 @@ impl Holder {
         released.err()
     }
 
-    /// Releases the lock before any work, so that the run of a job is withdrawn (J13). If the agent does not answer, or
-    /// is too old for that, the run counts as one that has not reported back.
+    /// Releases the lock before any work, so that the run of a job is withdrawn (J13). If the agent does not answer,
+    /// the run counts as one that has not reported back.
     pub async fn decline(mut self) {
         let request = v1::DeclineRequest { ticket: self.granted.ticket };
         let answer = timeout(RELEASE_TIMEOUT, self.call.agent.calls.decline(request)).await;

@@ -10,10 +10,9 @@ use crate::{
         jobs::{self, Withheld},
         lock_name, random_id,
         v1::{self, lock_event::Kind},
-        versions,
     },
     boot,
-    calls::{CHECK_DELAY, long_call, status},
+    calls::{CHECK_DELAY, long_call},
     connection::{Agent, Misconfigured, NoAgent},
     connector::Connector,
     explanation::{Explanation, Postponed},
@@ -27,7 +26,6 @@ use roundelay::{
 };
 use std::{
     future::pending,
-    mem,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
@@ -49,7 +47,7 @@ pub enum NotRun {
 /// The lock that a client wants.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// The fields that are the same in all attempts. A period is in `every_ms`.
+    /// The fields that are the same in all attempts.
     pub message: v1::LockRequest,
     /// Limits the whole request, while `wait_ms` only limits the wait for other holders.
     pub timeout: Option<Duration>,
@@ -253,27 +251,13 @@ impl<W: Waiter> Request<W> {
         Ok((agent, hold.into_inner()))
     }
 
-    /// Checks that the agent knows all flags. After a grant, a refusal would leave a job with a run that never happened.
+    /// Reads the status of the agent. Only a detached hold may use that of another machine.
     async fn check_agent(&self, link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
-        let Options { message, is_detached, .. } = &self.options;
-        let status = if *is_detached {
-            link.status_for_locks(v1::StatusRequest::default()).await?
+        if self.options.is_detached {
+            link.greet(v1::StatusRequest::default()).await
         } else {
-            greet(link).await?
-        };
-
-        if message.grace_ms > 0 && versions::lacks_grace(&status) {
-            return Err(self.too_old(&link.agent, unknown(Explanation::option("grace"))).await);
+            greet(link).await
         }
-
-        let option = match message {
-            _ if !versions::lacks_holds(&status) => return Ok(status),
-            _ if *is_detached => Explanation::either("--detach", "detached locks"),
-            _ if message.ttl_ms > 0 => Explanation::option("ttl"),
-            _ if !message.note.is_empty() => Explanation::option("note"),
-            _ => return Ok(status),
-        };
-        Err(self.needs_upgrade(&status.node, unknown(option)))
     }
 
     /// Makes one `Lock` call, and waits for the grant.
@@ -288,9 +272,6 @@ impl<W: Waiter> Request<W> {
 
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
-                Some(Kind::Granted(now)) if now.grace_ms < resume.grace_ms => {
-                    return Err(self.too_old(&agent, unknown(Explanation::option("grace"))).await);
-                }
                 Some(Kind::Granted(now)) => granted = Some(now),
                 Some(Kind::Renewed(renewed)) => {
                     if let Some(granted) = &mut granted {
@@ -309,10 +290,6 @@ impl<W: Waiter> Request<W> {
             let leaves_time = |granted: &mut _| boot::now() < self.deadline(granted).term_at();
             let Some(granted) = granted.take_if(leaves_time) else { continue };
 
-            if resume.job.is_some() && due.is_none() {
-                return Err(self.too_old(&agent, "cannot remember jobs".into()).await);
-            }
-
             let deadline = self.deadline(&granted);
             let call =
                 LockCall::new(agent, self.connector.clone(), resume, granted.ticket, events)?;
@@ -321,17 +298,10 @@ impl<W: Waiter> Request<W> {
         Err(stopped(&agent))
     }
 
-    /// Fills in the time and the attempt for a run that stands for none, and for an agent of an earlier version.
+    /// Fills in the time and the attempt for a run that stands for none.
     fn complete_due(&self, due: v1::Due) -> v1::Due {
         let Some(job) = self.job().filter(|_| due.scheduled_ms.is_none()) else { return due };
-
-        let scheduled_ms = job.scheduled_ms().or(Some(job.call.time_ms));
-        let failed = due.previous.as_ref().filter(|run| run.scheduled_ms == scheduled_ms);
-        v1::Due {
-            scheduled_ms,
-            attempt: failed.map_or(1, |run| run.attempt.saturating_add(1)),
-            ..due
-        }
+        v1::Due { scheduled_ms: Some(job.call.time_ms), attempt: 1, ..due }
     }
 
     fn next_attempt(&self) -> v1::LockRequest {
@@ -363,16 +333,6 @@ impl<W: Waiter> Request<W> {
         }
 
         match Failure::of(status) {
-            _ if versions::lacks_schedules(status) => {
-                let is_limited = self.job().is_some_and(|job| job.max_delay_ms.is_some());
-                let lack = if is_limited {
-                    unknown(Explanation::option("max-delay"))
-                } else {
-                    Explanation::either("--every", "periods")
-                        .map(|it| format!("knows only jobs with plain {it}"))
-                };
-                self.needs_upgrade("the agent or its member", lack)
-            }
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
@@ -385,19 +345,6 @@ impl<W: Waiter> Request<W> {
                 Refused { reason: status.into(), is_busy: code == Code::DeadlineExceeded }.into()
             }
         }
-    }
-
-    /// The error for an agent whose version ignores a flag.
-    async fn too_old(&self, agent: &Agent, lack: Explanation) -> anyhow::Error {
-        let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
-        let name = if through.is_empty() { node } else { format!("{node} or {through}") };
-        self.needs_upgrade(&name, lack)
-    }
-
-    fn needs_upgrade(&self, name: &str, lack: Explanation) -> anyhow::Error {
-        let reason =
-            lack.map(|lack| format!("{name} runs a version that {lack}; upgrade it first"));
-        Misconfigured(self.failure(reason)).into()
     }
 
     fn failure(&self, reason: Explanation) -> Explanation {
@@ -416,18 +363,7 @@ fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured
         job.name.clear();
     }
 
-    // Earlier versions know only `period_ms`. They have to refuse a call whose other fields they would ignore.
-    if job.name.is_empty() && job.attempts == 0 {
-        job.period_ms = mem::take(&mut job.every_ms);
-    }
-    if job.max_delay_ms.is_some() {
-        job.limited_schedule = mem::take(&mut job.schedule);
-    }
     jobs::request(job, lock).map_err(Misconfigured::new)
-}
-
-fn unknown(option: Explanation) -> Explanation {
-    option.map(|option| format!("does not know {option}"))
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {

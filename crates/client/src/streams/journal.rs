@@ -31,7 +31,7 @@ pub(super) struct Journal {
 
 #[derive(Serialize, Deserialize)]
 struct Line {
-    /// Ties the line to one content of the place. Earlier versions replace that, and leave the journal.
+    /// Ties the line to one content of the place. The journal may have outlasted that content.
     base: u32,
     /// Empty if it is unchanged.
     #[serde(default, serialize_with = "to_base64", deserialize_with = "from_base64")]

@@ -6,14 +6,13 @@ use crate::{
         FROM,
         readiness::Subject,
         v1::{self, delivery::Kind},
-        versions::current_position,
     },
     boot,
     calls::CHECK_DELAY,
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
-    history::{Lag, Reader, Step, Verdict},
-    link::{Link, Patience, Policy, RETRY_DELAY, Retry},
+    history::{Lag, Reader, Step, Verdict, current_position},
+    link::{Link, Patience, Policy, RETRY_DELAY},
     target::RESTART_MAX,
 };
 use futures_util::{
@@ -60,7 +59,6 @@ pub struct Options {
 
 /// Reads the order into batches. Each call to the agent begins with an empty one.
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Source<I> {
     options: Options,
     reader: Reader,
@@ -74,8 +72,6 @@ pub struct Source<I> {
     has_output: bool,
     /// Whether the open call is of no further use.
     must_reopen: bool,
-    /// Version 0.1 does not report where its stream begins.
-    cannot_resume: bool,
     has_warned_of_restore: bool,
     /// The reason why the agent may not get new messages, and since when.
     problem: Option<(String, Instant)>,
@@ -98,7 +94,6 @@ impl<I: From<Item>> Source<I> {
             received: 0,
             has_output: false,
             must_reopen: false,
-            cannot_resume: false,
             has_warned_of_restore: false,
             problem: None,
             warning: Warning::default(),
@@ -119,8 +114,7 @@ impl<I: From<Item>> Source<I> {
         loop {
             self.prepare(link).await?;
             let order = self.open(link).await?;
-            let ended = self.follow(order, link).await;
-            ended.map_err(|it| if self.cannot_resume { Retry::Never.mark(it) } else { it })?;
+            self.follow(order, link).await?;
 
             if !self.must_reopen {
                 return Ok(());
@@ -198,7 +192,6 @@ impl<I: From<Item>> Source<I> {
         if from == 0 {
             self.reader = Reader::new(first.filter(|first| *first > 0), None);
         }
-        self.cannot_resume |= first.is_none() && self.reader.position().is_none();
 
         self.send_items().await?;
         self.send_batch().await?;

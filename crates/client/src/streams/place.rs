@@ -226,7 +226,7 @@ impl Place {
         applied.with_context(|| self.failure())
     }
 
-    /// Moves the journal into the file, which is all that earlier versions read.
+    /// Moves the journal into the file, which is then complete by itself.
     fn compact(&mut self) -> anyhow::Result<()> {
         let record = parse(&fs::read(&self.path)?, &self.journal)?;
         self.apply(self.replacement(record.position)?)

@@ -57,7 +57,7 @@ async fn report(
             None => continue,
         }
 
-        // The subscription itself reports an absent agent, and earlier versions do not know this call.
+        // The subscription itself reports an absent agent.
         if let Ok(agent) = target.reach(Patience::Brief).await {
             drop(ask(&agent, agent.calls.clone().report_progress(progress)).await);
         }

@@ -4,7 +4,6 @@ use super::{
     Batch, Item, Notice, Position, ledger::Ledger, position::decode, unreachable_end, wait,
 };
 use crate::{
-    ErrorKind,
     api::{
         Failure,
         readiness::Subject,
@@ -13,10 +12,9 @@ use crate::{
             listen_request::{Start, Topics},
         },
     },
-    connection::{Misconfigured, NoAgent},
     doubt::{catch_up, doubt_of, settle},
     explanation::Explanation,
-    link::{Link, Patience, Policy, Retry},
+    link::{Link, Patience, Policy},
 };
 use bytes::Bytes;
 use std::{
@@ -24,7 +22,7 @@ use std::{
     mem::{replace, take},
 };
 use tokio::sync::mpsc;
-use tonic::{Code, Status};
+use tonic::Code;
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
 const INCOMPLETE: &str =
@@ -122,27 +120,12 @@ impl<I: From<Item>> Source<I> {
         })
     }
 
-    async fn on_refusal(
-        &self,
-        status: &Status,
-        link: &mut Link,
-        request: &v1::ListenRequest,
-    ) -> anyhow::Result<()> {
-        match Failure::of(status) {
-            Failure::Unsupported => {
-                // A new connection would repeat messages.
-                let ended =
-                    read_without_cursor(link, request, self.options.is_named, &self.batches);
-                ended.await.map_err(|error| Retry::Never.mark(error))
-            }
-            Failure::Refused(Code::OutOfRange) => Err(unreachable_end(status.message())),
-            _ => Err(link.agent.explain(status)),
-        }
-    }
-
     /// Lets a subscriber with an end wait for an agent that has just started. Returns the doubt that remains for a named one.
     async fn await_agent(&self, link: &mut Link) -> anyhow::Result<Option<v1::Reason>> {
         let Some(patience) = self.options.once else { return Ok(None) };
+        // This fails early if the agent is frozen from the start.
+        link.local_status().await?;
+
         if !self.options.is_named {
             catch_up(link, patience).await?;
             return Ok(None);
@@ -159,19 +142,20 @@ impl<I: From<Item>> Source<I> {
         let fifo = self.options.fifo;
         let once = self.options.once.is_some();
         let request = self.request()?;
-        ensure_features(link, &request).await?;
         let earlier_doubt = self.await_agent(link).await?;
 
         let mut calls = link.agent.calls.clone();
-        let mut events = match wait(link, once, calls.listen(request.clone())).await? {
+        let mut events = match wait(link, once, calls.listen(request)).await? {
             Ok(events) => events.into_inner(),
-            Err(status) => return self.on_refusal(&status, link, &request).await,
+            Err(status) if Failure::of(&status) == Failure::Refused(Code::OutOfRange) => {
+                return Err(unreachable_end(status.message()));
+            }
+            Err(status) => return Err(link.agent.explain(&status)),
         };
 
         let mut is_first = true;
         let mut is_group_checked = once;
         let mut has_reverted = false;
-        let mut doubt = None;
         loop {
             let room = self.batches.reserve().await?;
             let next = wait(link, once, events.message()).await?;
@@ -189,7 +173,7 @@ impl<I: From<Item>> Source<I> {
             if take(&mut is_first) && once && event.catch_up() == v1::CatchUp::Complete {
                 // The call itself has waited for the agent to catch up.
                 let earlier = earlier_doubt.filter(|doubt| *doubt != v1::Reason::Behind);
-                doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
+                let doubt = doubt_of(&link.status().await?, Subject::Values).or(earlier);
                 items.extend(doubt.map(Item::warning));
             }
             // A follower gets the current values after any other doubt, but never from a stray.
@@ -202,8 +186,7 @@ impl<I: From<Item>> Source<I> {
             }
 
             items.extend(event.gaps.iter().map(|gap| gap_notice(gap, fifo)));
-            let has_doubt = doubt.is_some() || event.catch_up() != v1::CatchUp::Complete;
-            let blocks = add_values(&mut items, event.rumors, &mut self.received, has_doubt);
+            let blocks = add_values(&mut items, event.rumors, &mut self.received);
             let position = Some(Position::Cursor(event.cursor.clone()));
             room.send(Batch { blocks, ..Batch::new(items, position) });
 
@@ -249,75 +232,15 @@ fn add_values(
     items: &mut Vec<Item>,
     mut rumors: Vec<v1::Rumor>,
     received: &mut Ledger,
-    has_doubt: bool,
 ) -> Vec<v1::Rumor> {
     let last_value = rumors.iter().rposition(|rumor| !rumor.version.is_empty());
     let until_value = rumors.drain(..last_value.map_or(0, |index| index + 1));
 
-    for mut rumor in until_value.flat_map(v1::Rumor::into_messages) {
-        // Up to version 0.1.4, the agent does not mark its values.
-        rumor.may_be_old |= has_doubt && !rumor.version.is_empty();
+    for rumor in until_value.flat_map(v1::Rumor::into_messages) {
         received.finish(&rumor);
         items.push(Item::Rumor(rumor));
     }
     rumors
-}
-
-/// Reads from an agent of version 0.1.
-async fn read_without_cursor<I: From<Item>>(
-    link: &mut Link,
-    request: &v1::ListenRequest,
-    is_named: bool,
-    batches: &mpsc::Sender<Batch<I>>,
-) -> anyhow::Result<()> {
-    if is_named || request.start.is_some() {
-        let address = &link.agent.address;
-        let options = Explanation::either("--as, --since and --last", "`name`, `since` and `last`");
-        let reason = options.map(|it| {
-            format!("the agent at {address} is too old to return earlier messages; upgrade it, or subscribe without {it}")
-        });
-        anyhow::bail!(NoAgent(reason.with_kind(ErrorKind::Invalid)));
-    }
-    let topic = match &request.topics {
-        Some(Topics::Topic(topic)) => Some(topic.clone()),
-        Some(Topics::Pattern(_) | Topics::List(_)) | None => None,
-    };
-    let answer =
-        link.agent.calls.subscribe(v1::SubscribeRequest { topic, fifo: request.fifo }).await;
-    let mut rumors = link.check(answer)?.into_inner();
-    batches.reserve().await?.send(Batch::new(Vec::new(), None));
-
-    loop {
-        let rumor = link.stream_item(rumors.message().await)?;
-        let mut items = Vec::new();
-        if rumor.missed > 0 {
-            let text = "messages are missing: they arrived too fast to print, or no agent stores them any longer";
-            items.push(missed(format!("{} {text}", rumor.missed)));
-        }
-        if request.topics.as_ref().is_none_or(|topics| topics.matches(&rumor.topic)) {
-            items.push(Item::Rumor(rumor));
-        }
-        batches.reserve().await?.send(Batch::new(items, None));
-    }
-}
-
-/// An earlier version would take a list for all topics, and never end.
-async fn ensure_features(link: &mut Link, request: &v1::ListenRequest) -> anyhow::Result<()> {
-    let lack = match request.topics {
-        Some(Topics::List(_)) => {
-            "that serves one topic per subscription; upgrade it, or use a pattern".into()
-        }
-        _ if request.once => Explanation::either(
-            "without --once; upgrade it, or use --last and --count",
-            "without `once`; upgrade it",
-        ),
-        _ => return Ok(()),
-    };
-
-    let v1::StatusResponse { node, features, .. } = link.local_status().await?;
-    let reason = lack.map(|lack| format!("{node} runs a version {lack}"));
-    anyhow::ensure!(features.is_some(), Misconfigured(reason));
-    Ok(())
 }
 
 fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {

@@ -29,15 +29,7 @@ type Answers = BoxStream<'static, Result<Answered, Status>>;
 struct Answered {
     receipts: Vec<Receipt>,
     /// See [`v1::PublishedBatch::unconfirmed`].
-    unconfirmed: Option<u64>,
-}
-
-/// The last answered lines of a stream, which no other agent is known to have.
-#[derive(Default)]
-struct Unconfirmed {
-    count: u64,
-    /// Version 0.1.3 and earlier report no confirmations, so all their answers count.
-    is_reported: bool,
+    unconfirmed: u64,
 }
 
 impl Writer {
@@ -95,16 +87,16 @@ impl Writer {
             return Err(error);
         };
 
-        let mut unconfirmed = Unconfirmed::default();
+        let mut unconfirmed = 0;
         let ended = tokio::select! {
             biased;
             ended = self.read_answers(link, listener, answers, &mut unconfirmed) => ended,
             never = self.backlog.forward(batches) => match never {},
         };
         // A frozen agent may never pass its lines on.
-        let status = ended.inspect_err(|_| self.backlog.note_lost(unconfirmed.count))?;
-        if unconfirmed.may_be_lost(Failure::of(&status)) {
-            self.backlog.note_lost(unconfirmed.count);
+        let status = ended.inspect_err(|_| self.backlog.note_lost(unconfirmed))?;
+        if unconfirmed > 0 && may_have_ended(Failure::of(&status)) {
+            self.backlog.note_lost(unconfirmed);
             anyhow::bail!(LOST);
         }
 
@@ -123,7 +115,7 @@ impl Writer {
         failed
     }
 
-    /// Opens a stream. None if each line needs its own call, for `--wait` or for an older agent.
+    /// Opens a stream. None if each line needs its own call, for `--wait`.
     async fn open(
         &self,
         agent: &Agent,
@@ -131,7 +123,7 @@ impl Writer {
     ) -> Result<Option<Answers>, Status> {
         let mut calls = agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
-        let mut id = self.series().id();
+        let mut id = Some(self.series().id());
 
         let opened = match &self.channel {
             Channel::Topic { audience: Some(_), .. } => return Ok(None),
@@ -154,10 +146,7 @@ impl Writer {
             }
         };
 
-        match opened {
-            Err(error) if Failure::of(&error) == Failure::Unsupported => Ok(None),
-            opened => opened.map(Some),
-        }
+        opened.map(Some)
     }
 
     async fn send_singly(
@@ -177,13 +166,14 @@ impl Writer {
         }
     }
 
-    /// Passes on the answer for each line. Returns the error that ends the call.
+    /// Passes on the answer for each line, and counts those that no other agent has confirmed. Returns the error that
+    /// ends the call.
     async fn read_answers(
         &self,
         link: &mut Link,
         listener: &impl Listener,
         mut answers: Answers,
-        unconfirmed: &mut Unconfirmed,
+        unconfirmed: &mut u64,
     ) -> Result<Status, NoAgent> {
         let mut needs_status = self.series().needs_status();
         loop {
@@ -201,7 +191,7 @@ impl Writer {
                 Err(silent) = Box::pin(watching) => return Err(silent),
             };
             link.note_item();
-            unconfirmed.update(&answered);
+            *unconfirmed = answered.unconfirmed;
 
             let mut receipts = answered.receipts;
             self.finish(&mut receipts, listener).await;
@@ -218,40 +208,30 @@ impl Writer {
     async fn note_group(&self, agent: &Agent, position: u64) {
         // The stream reports a failure of the agent.
         if let Ok(status) = status(agent).await {
-            drop(self.series().prepare(&v1::StatusResponse { position, ..status }));
+            self.series().prepare(&v1::StatusResponse { position, ..status });
         }
     }
 }
 
 impl Answered {
     fn published(batch: v1::PublishedBatch) -> Self {
+        let unconfirmed = batch.unconfirmed();
         let receipts = receipts(batch.sequences, &batch.repetitions, batch.keeps_value);
-        Self { receipts, unconfirmed: batch.unconfirmed }
+        Self { receipts, unconfirmed }
     }
 
     /// A majority has each message that has a position.
     fn sent(batch: v1::SentBatch) -> Self {
         let receipts = receipts(batch.positions, &batch.repetitions, false);
-        Self { receipts, unconfirmed: Some(0) }
+        Self { receipts, unconfirmed: 0 }
     }
 }
 
-impl Unconfirmed {
-    fn update(&mut self, answered: &Answered) {
-        self.count = answered.unconfirmed.unwrap_or(self.count + answered.receipts.len() as u64);
-        self.is_reported = answered.unconfirmed.is_some();
-    }
-
-    /// Whether lines may have ended with the agent, if their stream ends with this failure.
-    fn may_be_lost(&self, failure: Failure) -> bool {
-        let is_at_risk = match failure {
-            Failure::Disconnected | Failure::Unknown(Code::Unknown) => true,
-            // An earlier version also passes its messages on before an orderly stop, and pipes have to survive its upgrade.
-            Failure::RefusedForNow => self.is_reported,
-            // The agent keeps running.
-            Failure::Refused(_) | Failure::Unknown(_) | Failure::Unsupported => false,
-        };
-        is_at_risk && self.count > 0
+/// Whether the agent may have ended, if a stream ends with this failure.
+fn may_have_ended(failure: Failure) -> bool {
+    match failure {
+        Failure::Disconnected | Failure::Unknown(Code::Unknown) | Failure::RefusedForNow => true,
+        Failure::Refused(_) | Failure::Unknown(_) | Failure::Unsupported => false,
     }
 }
 
@@ -261,22 +241,4 @@ fn receipts(numbers: Vec<u64>, repetitions: &[u32], keeps_value: bool) -> Vec<Re
         Receipt { number, is_repetition, keeps_value, ..Receipt::default() }
     };
     (0..).zip(numbers).map(receipt).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn agent_without_reports_risks_all_lines_only_in_a_crash() {
-        let mut unconfirmed = Unconfirmed::default();
-        for sequences in [vec![1, 2], vec![3]] {
-            let batch = v1::PublishedBatch { sequences, ..<_>::default() };
-            unconfirmed.update(&Answered::published(batch));
-        }
-
-        assert_eq!(unconfirmed.count, 3);
-        assert!(unconfirmed.may_be_lost(Failure::Disconnected));
-        assert!(!unconfirmed.may_be_lost(Failure::RefusedForNow));
-    }
 }

@@ -185,21 +185,6 @@ impl From<v1::LockHolder> for HolderLine {
     }
 }
 
-/// Explains why commands get no holds, with the remedy.
-pub fn holds_problem(is_off: bool, old_member: &str) -> Option<Description> {
-    const EFFECT: &str = "so commands under a lock end when their agent stops";
-
-    if is_off {
-        let remedy = "unless a downgrade is under way, run `roundelay holds on`";
-        Some(observed(format!("holds are off, {EFFECT}")).with_hint(remedy))
-    } else if old_member.is_empty() {
-        None
-    } else {
-        let problem = format!("{} runs a version without holds, {EFFECT}", escape(old_member));
-        Some(observed(problem).with_hint("upgrade it"))
-    }
-}
-
 /// Says how a run of a job has ended.
 pub fn run_result(run: &v1::Run, is_running: bool) -> String {
     match run.exit_code {

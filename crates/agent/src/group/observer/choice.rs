@@ -23,7 +23,7 @@ const BACK_OFF_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Candidates {
     /// The members that stay in the view, according to the plan.
     voters: Vec<Member>,
-    /// The other nodes that take part in a group. Members of earlier versions send no plan, and a plan can be out of date.
+    /// The other nodes that take part in a group. A plan can be out of date.
     others: Vec<Member>,
     /// How long this observer waits before a connection that is not urgent.
     pub(super) delay: Duration,

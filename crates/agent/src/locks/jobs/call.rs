@@ -8,7 +8,6 @@ use crate::group::{
 use roundelay::{
     LockName, Node,
     calendar::Zone,
-    core::scheduler::Scheduler,
     jobs::{Attempt, Cause, Job, JobError, Request, Skip, Timing},
 };
 use roundelay_client::{
@@ -52,19 +51,6 @@ pub(crate) fn complete(
     let longest = request.longest_wait().map(|longest| longest.as_millis() as u64);
     call.wait_ms = call.wait_ms.into_iter().chain(longest).min();
     Ok(Some(request.into()))
-}
-
-/// Refuses a call before it waits, if a member has to be upgraded first (J7).
-pub(crate) fn check_versions(
-    request: &Request,
-    lock: &LockName,
-    node: &Node,
-) -> Result<(), Status> {
-    let view = node.view();
-    match view.as_ref().and_then(|view| Scheduler::old_member(view, request, lock)) {
-        Some(old) => Err(explain(JobError::OldMember(old.name.clone()))),
-        None => Ok(()),
-    }
 }
 
 /// Waits until a caller no longer needs the lock, and returns the reason.
@@ -161,7 +147,7 @@ pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
             (Withheld::Broken, end.map(|end| format!("{run} was stopped {end} runs it once more")))
         }
         Skip::Settled(cause) => {
-            // A client of version 0.1.2 would take an unknown word for a failure.
+            // Only a caller that stays tells a settled time from one before the first.
             let reason = if request.repeats { Withheld::Settled } else { Withheld::New };
             (
                 reason,

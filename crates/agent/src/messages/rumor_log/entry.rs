@@ -173,7 +173,7 @@ pub(crate) fn ms_before(boot_ms: u64, age_ms: u64) -> i64 {
     boot_ms.cast_signed().saturating_sub_unsigned(age_ms)
 }
 
-/// The time of publication. Earlier versions do not say it.
+/// The time of publication, or an estimate if the publisher has not stated it.
 pub(crate) fn time_of(stamp: &Stamp, arrived: Now) -> u64 {
     if stamp.time_ms > 0 { stamp.time_ms } else { arrived.wall_ms.saturating_sub(stamp.age_ms) }
 }

@@ -4,10 +4,7 @@ use super::Service;
 use crate::health::{Depth, Facts, Inspector, causes::explain_job, last_voters, subscribers};
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{
-    v1::{self, agent_server::Agent as _},
-    versions,
-};
+use roundelay_client::api::v1::{self, agent_server::Agent as _};
 use std::ops::Bound;
 use tonic::Request;
 
@@ -35,7 +32,7 @@ impl Service {
         } else {
             self.add_last_voters(&mut facts.list.members, &last_voters(&facts.examined)).await;
         }
-        if status.quorum && !versions::is_before_0_1_3(status) {
+        if status.quorum {
             let unrenewed = self.unrenewed_locks().await;
             facts.stuck.retain(|(lock, _)| unrenewed.iter().all(|(other, _)| other != lock));
             facts.stuck.extend(unrenewed);

@@ -1,7 +1,7 @@
 //! The commands that acquire and release locks.
 
 use super::{AgentTarget, Call, jobs::JobFlags};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use roundelay::{
     LockName,
     core::tokenring::PERMITS_MAX,
@@ -142,25 +142,13 @@ pub(crate) struct Unlock {
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
-  roundelay holds        show the state and the number of holds
-  roundelay holds off    before a downgrade to a version without holds
-  roundelay holds on
+  roundelay holds
+  roundelay holds --output json
 
-A hold is a lock that all members store, so it outlives the agent that granted it. `off` applies to the whole group, \
-and waits until the running commands have returned to ordinary locks. Detached locks must end first.")]
+A hold is a lock that all members store, so it outlives the agent that granted it.")]
 pub(crate) struct Holds {
-    /// Turn holds on or off for the whole group [default: show the state]
-    #[arg(value_name = "STATE", value_enum)]
-    pub(crate) switch: Option<Switch>,
-
     #[command(flatten)]
     pub(crate) call: Call,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Switch {
-    On,
-    Off,
 }
 
 /// Parses a time to live, which can be as long as a period.

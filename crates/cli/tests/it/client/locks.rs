@@ -4,7 +4,11 @@ use super::{connect, errors::fails};
 use crate::harness::{Group, ms, secs};
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
-use roundelay_client::{Client, ErrorKind};
+use roundelay_client::{
+    Client, ErrorKind,
+    api::v1::{self, lock_event::Kind},
+    connection::Agent,
+};
 use std::io;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, copy},
@@ -62,11 +66,20 @@ async fn locks_share_a_connection_without_messages() {
 #[tokio::test]
 async fn cancelled_requests_leave_the_other_locks_alone() {
     let group = Group::joined(1, "");
+    let calls = Agent::reach(&group.address(0), None).await.unwrap().calls;
+
     // An ordinary lock cannot move to another connection.
-    group.ok(0, "holds off");
-    let client = connect(&group, 0).await;
-    let guard = client.lock("a").await.unwrap();
-    let cancel_many = || join_all((0..100).map(|_| timeout(ms(300), client.lock("a"))));
+    let lock = async |name: &str| {
+        let request = v1::LockRequest { lock: name.into(), ..<_>::default() };
+        let mut events = calls.clone().lock(request).await.unwrap().into_inner();
+        loop {
+            if let Some(Kind::Granted(granted)) = events.message().await.unwrap().unwrap().kind {
+                return (granted.ticket, events);
+            }
+        }
+    };
+    let (ticket, _events) = lock("a").await;
+    let cancel_many = || join_all((0..100).map(|_| timeout(ms(300), lock("a"))));
 
     cancel_many().await;
     group[0].signal("STOP");
@@ -74,9 +87,9 @@ async fn cancelled_requests_leave_the_other_locks_alone() {
     sleep(ms(100)).await;
     group[0].signal("CONT");
 
-    client.lock("b").await.unwrap().release().await.unwrap();
-    guard.release().await.unwrap();
-    drop(client.with_timeout(secs(30)).lock("a").await.unwrap());
+    drop(lock("b").await);
+    calls.clone().unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+    drop(timeout(secs(30), lock("a")).await.unwrap());
 }
 
 #[test]

@@ -22,8 +22,7 @@ fn dead_members_are_shown() {
         browser.wait_text(MACHINES, " ms");
     }
     // Only an ordinary lock waits for a lease.
-    group.ok(0, "holds off");
-    let _holder = group.hold(2, "nightly");
+    let _holder = group.hold_ordinary(2, "nightly");
     group.kill(&[2]);
 
     group.ok(0, "lock nightly -- true");
@@ -71,8 +70,7 @@ fn equal_findings_are_one_line_that_unfolds() {
 #[test]
 fn remaining_lease_is_listed() {
     let mut group = Group::listed(3, "--data-dir $NAME --lease 60s");
-    group.ok(0, "holds off");
-    let _holder = group.hold(2, "nightly");
+    let _holder = group.hold_ordinary(2, "nightly");
     group.kill(&[2]);
 
     let mut next = group.spawn(0, "lock nightly -- true");

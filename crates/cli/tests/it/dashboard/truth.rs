@@ -218,8 +218,7 @@ fn suspended_holder(page: &mut Page) {
 fn lease_and_lost_majority(page: &mut Page) {
     let mut group = Group::listed(4, "--data-dir $NAME --lease 10s");
     page.open(&group, 0);
-    group.ok(0, "holds off");
-    let _holder = group.hold(3, "nightly");
+    let _holder = group.hold_ordinary(3, "nightly");
     let mut next = group.spawn(0, "lock nightly -- true");
     page.see("locks", "web1");
 
@@ -227,7 +226,6 @@ fn lease_and_lost_majority(page: &mut Page) {
     page.see("locks", "any earlier lock has to expire first, in at most");
     next.expect_exit(0);
 
-    group.ok(0, "holds on");
     let mut stopped = group.hold(0, "own");
     // The agent lists a hold before the other members have confirmed it, but records it only after that.
     let file = group.dir.join("web1/local-holds.json");

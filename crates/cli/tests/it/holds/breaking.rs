@@ -2,6 +2,7 @@
 
 use super::{holders, start_again, start_held};
 use crate::harness::{Group, Process, assert_contains, is_alive, retry};
+use roundelay_client::boot;
 
 #[test]
 fn command_on_observer_is_stopped() {
@@ -90,11 +91,9 @@ fn second_break_of_one_holder_spares_the_next() {
 #[test]
 fn lock_of_a_lost_member_is_not_called_free() {
     let mut group = Group::joined(3, "");
-    group.ok(0, "holds off");
-    let mut holder = group.spawn(2, "lock deploy -- sh -c trap '' TERM; echo $$; read line");
-    let command = holder.line();
+    let holder = group.hold_ordinary(2, "deploy");
 
     group.kill(&[2]);
     group.run(0, "unlock deploy --break").prints(0, "nobody holds the lock");
-    assert!(!is_alive(&command), "nobody holds the lock, but its command runs");
+    assert!(holder.release() <= boot::now(), "nobody holds the lock, but its client may run");
 }

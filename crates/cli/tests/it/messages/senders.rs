@@ -1,12 +1,9 @@
 //! An ordered message names the agent through which it was sent, also if that is an observer.
 
-use crate::{
-    harness::{
-        Group, PROGRAM,
-        calls::{connect, v1},
-        json_lines, wait_until,
-    },
-    released::older_programs,
+use crate::harness::{
+    Group,
+    calls::{connect, v1},
+    json_lines, wait_until,
 };
 use futures_util::stream;
 use tonic::Code;
@@ -43,12 +40,6 @@ fn senders(group: &Group, index: usize) -> Vec<String> {
 }
 
 /// Starts an agent of another version. Commands keep the current one.
-fn join_with(group: &mut Group, index: usize, program: &str) {
-    group.program = program.into();
-    group.join(index, DURABLE);
-    group.program = PROGRAM.into();
-}
-
 #[test]
 fn observer_is_named_at_later_members_and_after_a_restart() {
     let mut group = Group::new(4);
@@ -88,37 +79,4 @@ async fn invalid_and_changing_machines_are_refused() {
     assert_eq!(answers.message().await.unwrap().unwrap().positions, [1]);
     assert_eq!(answers.message().await.unwrap_err().code(), Code::InvalidArgument);
     assert_eq!(group.json(0, "send next")["position"], 2);
-}
-
-#[tokio::test]
-#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
-async fn older_release_gets_the_same_messages() {
-    for released in older_programs() {
-        println!("{released}");
-        let mut group = Group::new(4);
-        group.join(0, DURABLE);
-        send_all(&mut group);
-
-        // The released agent catches up from the current one, which relayed the messages.
-        join_with(&mut group, 1, &released);
-        assert_eq!(senders(&group, 1), ["web1"; 4]);
-
-        // The observer may choose either member, so the test tells the current one the name.
-        let request = v1::SendRequest { payload: "live".into(), machine: "web4".into(), id: None };
-        connect(group.ports[0]).await.send(request).await.unwrap();
-        for (index, sender) in [(0, "web4"), (1, "web1")] {
-            let live = group.json(index, "deliveries --from 5 --count 1");
-            assert_eq!([&live["text"], &live["sender"]], ["live", sender]);
-        }
-
-        // After a downgrade, the first agent has nothing but the log that the current version wrote.
-        group.remove(1).stop();
-        group.remove(0).stop();
-        join_with(&mut group, 0, &released);
-        assert_eq!(senders(&group, 0), ["web1"; 4]);
-
-        group.remove(0).stop();
-        group.join(0, DURABLE);
-        assert_eq!(senders(&group, 0), SENDERS);
-    }
 }

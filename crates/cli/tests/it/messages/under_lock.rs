@@ -1,10 +1,7 @@
 //! A lock carries the values that were set under it. `links::busy` has the test on slow links.
 
 use super::agents;
-use crate::{
-    harness::{Ended, Group, PROGRAM, Process, secs},
-    released::programs_with_holds,
-};
+use crate::harness::{Ended, Group, Process, secs};
 use roundelay_client::Client;
 
 fn under_lock(group: &Group, index: usize, line: &str) -> Ended {
@@ -95,19 +92,13 @@ fn set_that_has_escaped_its_command_ends_with_the_lock() {
 }
 
 #[test]
-fn values_work_under_a_lock_beside_a_released_member() {
-    for program in programs_with_holds() {
-        let mut group = Group { program: program.into(), ..Group::new(3) };
-        group.join(0, "");
-        group.program = PROGRAM.into();
-        group.ok(0, "set probe 1 --timeout 30s");
-        group.join(1, "");
-        group.observe(2);
+fn values_work_under_a_lock_at_members_and_observers() {
+    let mut group = Group::joined(2, "");
+    group.observe(2);
 
-        for index in 0..3 {
-            under_lock(&group, index, &format!("set state/{index} {index} --timeout 30s")).ok();
-            let read = under_lock(&group, index, &format!("get state/{index} --timeout 30s"));
-            assert_eq!(read.ok(), format!("{index}\n"));
-        }
+    for index in 0..3 {
+        under_lock(&group, index, &format!("set state/{index} {index} --timeout 30s")).ok();
+        let read = under_lock(&group, index, &format!("get state/{index} --timeout 30s"));
+        assert_eq!(read.ok(), format!("{index}\n"));
     }
 }

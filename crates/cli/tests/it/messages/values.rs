@@ -1,10 +1,7 @@
 //! Retained values: `publish --retain`, `get`, and subscribers that begin with them.
 
 use super::{agents, handle};
-use crate::{
-    harness::{Group, PROGRAM, secs, wait_until},
-    released::older_programs,
-};
+use crate::harness::{Group, PROGRAM, secs, wait_until};
 use std::thread;
 
 const DATA: &str = "--data-dir $NAME";
@@ -157,26 +154,4 @@ fn unusable_values_are_refused() {
     group.run(0, "set config").reports(2, "empty");
     group.run(0, "publish config text --remove").reports(2, "--remove");
     group.run(0, "get config").reports(5, "no value");
-}
-
-#[test]
-#[ignore = "needs the programs of 0.1.0 and 0.1.1 (make ci-full)"]
-fn older_release_delays_values_and_ids() {
-    for released in older_programs() {
-        let mut group = Group { program: released.into(), ..Group::new(2) };
-        group.join(0, DATA);
-        group.program = PROGRAM.into();
-        group.join(1, DATA);
-
-        group.run(0, "publish config text --retain").reports(3, "does not support");
-        group.run(1, "publish config text --retain").reports(1, "web1 runs an earlier version");
-        for line in ["send text --id a", "publish news text --id a"] {
-            (0..2).for_each(|index| _ = group.run(index, line).reports(1, "web1 runs a"));
-        }
-
-        group.remove(0).stop();
-        group.join(0, DATA);
-        group.wait_ok(1, "publish config text --retain --wait all");
-        assert_eq!(group.ok(0, "get config"), "text\n");
-    }
 }

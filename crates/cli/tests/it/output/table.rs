@@ -87,7 +87,7 @@ fn administration() -> Vec<Row> {
         row("join", "has joined").after(stray),
         row("leave", "has left").after(alone),
         row("leave --drain 1m", "has left").after(alone),
-        row("holds off", "downgraded").after(alone),
+        row("holds", "the group stores"),
         row("doctor --all", "\n").after(alone),
         row("forget --dead", "no agent is dead"),
         row("resize", "\n"),

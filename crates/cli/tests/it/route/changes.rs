@@ -106,8 +106,7 @@ async fn clients_survive_retirement_and_promotion() {
 #[test]
 fn member_retires_after_its_ordinary_locks() {
     let mut group = Group::joined(4, "");
-    group.ok(0, "holds off");
-    let mut command = group.hold(NEWEST, "held");
+    let holder = group.hold_ordinary(NEWEST, "held");
 
     resize(&group, 3).expect_exit(0);
     wait_through(&group, NEWEST);
@@ -116,7 +115,7 @@ fn member_retires_after_its_ordinary_locks() {
     group[0].drain();
     assert_eq!(members(group[0].view().unwrap()).len(), 4, "the lock keeps its member in the view");
 
-    command.release();
+    holder.release();
     group[0].wait_view(&["web1", "web2", "web3"]);
 }
 

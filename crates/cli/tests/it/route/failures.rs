@@ -37,9 +37,8 @@ fn member_leaves_in_order_after_the_lock_of_a_dead_observer() {
     let mut group = Group::joined(3, "");
     group.observe(OBSERVER);
     let member = member_of(&group, OBSERVER);
-    group.ok(0, "holds off");
 
-    let _holder = group.hold(OBSERVER, "nightly");
+    let _holder = group.hold_ordinary(OBSERVER, "nightly");
     group.kill(&[OBSERVER]);
     group.remove(member).stop();
 }
@@ -50,9 +49,8 @@ fn observer_leaves_in_order_while_its_member_hangs() {
     let mut group = Group::joined(3, "");
     group.observe(OBSERVER);
     let member = member_of(&group, OBSERVER);
-    group.ok(0, "holds off");
 
-    let _holder = group.hold(OBSERVER, "nightly");
+    let _holder = group.hold_ordinary(OBSERVER, "nightly");
     group[member].signal("STOP");
     group.remove(OBSERVER).stop();
 }
