@@ -15,7 +15,7 @@ use crate::{
 use axum::{
     Extension, Json, Router,
     extract::{DefaultBodyLimit, Request, State},
-    http::{HeaderName, HeaderValue, StatusCode, Uri, Version, header, uri::Authority},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, Version, header, uri::Authority},
     middleware::{self, Next},
     response::{
         IntoResponse, Response,
@@ -184,15 +184,9 @@ fn unavailable(why: impl Display) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response()
 }
 
-async fn metrics(State(front): State<Arc<FrontEnd>>, uri: Uri) -> Response {
+async fn metrics(State(front): State<Arc<FrontEnd>>, uri: Uri, headers: HeaderMap) -> Response {
     let with_findings = uri.query() != Some(WITHOUT_FINDINGS);
-    metrics_page(front.metrics.text(with_findings).await)
-}
-
-/// Prometheus rejects the metrics without their content type.
-pub(crate) fn metrics_page(text: String) -> Response {
-    const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, TYPE)], text).into_response()
+    metrics::page(&headers, front.metrics.text(with_findings).await)
 }
 
 /// A file of the dashboard.

@@ -1,6 +1,10 @@
 //! `/metrics` for Prometheus. The times of locks are recorded continuously. All other values are
 //! read from the node for each request.
 
+mod format;
+
+pub(crate) use format::page;
+
 use super::feed::Source;
 use crate::{
     admission::Admission,
@@ -19,7 +23,6 @@ use prometheus_client::{
         counter::{ConstCounter, Counter},
         family::Family,
         gauge::{ConstGauge, Gauge},
-        info::Info,
     },
     registry::{Registry, Unit},
 };
@@ -56,7 +59,7 @@ pub(crate) struct Metrics {
 type Labeled<M> = Family<[(&'static str, String); 1], M>;
 
 impl Metrics {
-    /// All metrics in the text format of Prometheus.
+    /// All metrics in the format OpenMetrics.
     pub(crate) async fn text(&self, with_findings: bool) -> String {
         let registry = &mut Registry::with_prefix("roundelay");
         if with_findings {
@@ -264,7 +267,11 @@ pub(crate) fn introduction(node: &Name, knows_group: bool) -> String {
 
 fn agent(registry: &mut Registry, node: &Name, view: u64) {
     let labels = [("node", node.to_string()), ("version", env!("CARGO_PKG_VERSION").into())];
-    registry.register("agent", "Name and version of the agent", Info::new(labels));
+    // The classic format lacks the type `info`.
+    let info = Family::<_, Gauge>::default();
+    info.get_or_create(&labels).set(1);
+    registry.register("agent_info", "Name and version of the agent", info);
+
     gauge(registry, "view_number", "Number of the current view, or 0 without one", view);
 
     let time = ConstGauge::new(since_epoch().as_secs_f64());

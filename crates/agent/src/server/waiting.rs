@@ -4,7 +4,7 @@
 
 use crate::{
     health::{self, Facts},
-    http::{metrics, metrics_page, protected},
+    http::{metrics, protected},
     status::examine,
 };
 use axum::{Router, body::to_bytes, http::StatusCode, routing::get};
@@ -62,7 +62,7 @@ impl Waiting {
 
         let pages = Router::new()
             .route("/livez", get(async || "alive\n"))
-            .route("/metrics", get(async move || metrics_page(introduction)))
+            .route("/metrics", get(async move |headers| metrics::page(&headers, introduction)))
             .fallback(async move || not_ready);
         protected(pages)
     }

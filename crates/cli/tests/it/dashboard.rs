@@ -72,7 +72,7 @@ fn probes_and_metrics_work() {
     }
     let (status, metrics) = get("/metrics");
     assert_eq!(status, 200);
-    assert!(metrics.ends_with("# EOF\n"));
+    assert!(metrics.contains("\nroundelay_agent_info{node=\"web1\","));
     group.stop();
 }
 

@@ -1,7 +1,7 @@
 //! The files in `deploy/` are valid, use existing flags and metrics, and work as they say.
 
 use crate::harness::{
-    Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available, wait_until,
+    Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available, wait_until, web,
 };
 use regex::Regex;
 use serde_json::{Value, json};
@@ -200,18 +200,72 @@ fn only_one_waiter_per_machine_stands_by_for_a_running_holder() {
     });
 }
 
+/// A member, an observer, an agent that searches for others, and one that finds no group. The last port is free.
+fn agents_in_every_state() -> Group {
+    let mut group = Group::new(5);
+    let nobody = group.address(4);
+    group.join(0, "--data-dir $NAME");
+    group.observe(1);
+    group.start(2, &format!("--join dns:{nobody} --expect 2"));
+    group.start(3, &format!("--join {nobody}"));
+
+    for agent in [2, 3] {
+        group.wait_output(agent, "status", "not in a group");
+    }
+    group
+}
+
+#[test]
+fn metrics_pass_the_check_of_promtool() {
+    if !is_available("promtool, a part of Prometheus,", "promtool --version") {
+        return;
+    }
+    let check = |metrics: String| {
+        let ended = Dir::new().start_other("promtool", "check metrics").pipe(&metrics);
+        let has_remarks = !ended.stdout.is_empty() || !ended.stderr.is_empty();
+        assert!(ended.code == Some(0) && !has_remarks, "{ended:?}\n{metrics}");
+    };
+
+    let group = agents_in_every_state();
+    (0..4).for_each(|agent| check(group.get(agent, "/metrics")));
+
+    // Some metrics exist only with a second member or a job, and some only without a majority.
+    let mut pair = Group::joined(2, "");
+    pair.ok(0, r#"lock 'a "quoted\" name' --schedule @yearly -- true"#);
+    check(pair.all_metrics(1));
+    pair.kill(&[0]);
+    pair.wait_output(1, "status", "no majority");
+    check(pair.get(1, "/metrics"));
+}
+
+#[test]
+fn metrics_have_a_format_that_the_request_accepts() {
+    const CLASSIC: &str = "text/plain; version=0.0.4";
+    const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0";
+    let group = agents_in_every_state();
+
+    for (accept, kind) in [("*/*", CLASSIC), (CLASSIC, CLASSIC), (OPEN_METRICS, OPEN_METRICS)] {
+        for port in &group.ports[..4] {
+            let answer = web::request(*port, "GET /metrics", &[&format!("Accept: {accept}")], "");
+            assert_contains(&answer.headers, &format!("content-type: {kind}"));
+
+            let metrics = answer.text();
+            assert_contains(
+                &metrics,
+                "# TYPE roundelay_agent_info gauge\nroundelay_agent_info{node=",
+            );
+            assert_eq!(metrics.ends_with("# EOF\n"), kind == OPEN_METRICS, "{metrics}");
+        }
+    }
+}
+
 #[test]
 fn prometheus_scrapes_agents_in_every_state() {
     if !is_available("Prometheus", "prometheus --version") {
         return;
     }
-    // A member, an observer, an agent that searches for others, and one that finds no group.
-    let mut group = Group::new(6);
-    let [nobody, server] = [4, 5].map(|index| group.address(index));
-    group.join(0, "--data-dir $NAME");
-    group.start(1, &format!("--observer --join {}", group.address(0)));
-    group.start(2, &format!("--join dns:{nobody} --expect 2"));
-    group.start(3, &format!("--join {nobody}"));
+    let group = agents_in_every_state();
+    let server = group.address(5);
 
     let targets: Vec<String> = (0..4).map(|index| group.address(index)).collect();
     let job = json!({"job_name": "agents", "static_configs": [{"targets": targets}]});
@@ -220,7 +274,8 @@ fn prometheus_scrapes_agents_in_every_state() {
     let flags = "--config.file=prometheus.json --storage.tsdb.path=series --web.listen-address";
     let _prometheus = group.dir.start_other("prometheus", &format!("{flags}={server}"));
 
-    let query = format!("query instant http://{server} sum(max_over_time(up[1h]))");
+    let query =
+        format!("query instant http://{server} sum(max_over_time(roundelay_agent_info[1h]))");
     wait_until("a scrape of each agent", || {
         group.dir.start_other("promtool", &query).pipe("").stdout.contains("=> 4 ")
     });
