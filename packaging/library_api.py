@@ -2,8 +2,11 @@
 
 Usage: library_api.py COMMIT DIRECTORY, where build-commit.sh has built COMMIT in DIRECTORY.
 
-The input is rustdoc's JSON. That format is unstable, so only `make released` runs this script. The tests
-just compile its output.
+The input is rustdoc's JSON. That format is unstable, so only `make released` and `make released-api` run this
+script. The tests just compile its output.
+
+The API has no hidden or deprecated items, no items that only `roundelay::core` exports, and no `Engine`.
+The output checks that the items in the release's `breaks.toml` are gone.
 """
 
 import json
@@ -11,6 +14,7 @@ import os
 import re
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -41,15 +45,34 @@ IGNORED_TRAITS = {
     "UnsafeUnpin",
     "UnwindSafe",
 }
-#: The types that stand for type parameters of these names. All others become `u8`.
-EXAMPLES = {"P": "core::node::Node"}
+#: Public items that take the inputs of `roundelay::core`, and so change with it.
+UNPROMISED = {"roundelay::Engine", "roundelay::FrameError"}
+ROOT = Path(__file__).parents[1]
 
 HEADER = """\
-//! The public API of release {commit}. `make released` writes this file: do not edit it.
+//! The public API of release {commit}. `make released-api` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
 {imports}fn is_send<T: Send>(future: T) -> T {{ future }}
+const fn any<T>() -> T {{ loop {{}} }}
+"""
+
+# A trait supplies each name for its type. That name applies only if the type has no item of its own.
+BREAKS = """
+struct Gone;
+fn is_gone<T>(_: T) -> bool {{ std::any::type_name::<T>() == std::any::type_name::<Gone>() }}
+
+#[test]
+fn listed_breaks_are_breaks() {{
+{checks}}}
+"""
+BREAK = """\
+    {{
+        trait Fallback {{ const {name}: Gone = Gone; }}
+        impl Fallback for {owner} {{}}
+        assert!(is_gone({owner}::{name}), "{owner}::{name} exists; remove it from breaks.toml");
+    }}
 """
 
 
@@ -58,28 +81,16 @@ class Package:
     """A package with a released API."""
 
     directory: str
-    #: Its crates, by the name that the output uses for them.
-    crates: dict[str, str]
+    #: The crate that programs use.
+    crate: str
+    #: The crates that define some of its exports.
+    sources: tuple[str, ...] = ()
     imports: str = ""
-    #: The names of the hidden items that belong to the API. The others only serve Roundelay's own crates.
-    hidden_api: frozenset[str] = frozenset()
 
 
 PACKAGES = [
-    Package(
-        "crates/runtime",
-        {"core": "roundelay_core", "roundelay": "roundelay"},
-        imports="use roundelay::core;\n\n",
-        # Releases up to 0.1.3 have promised all of their hidden items, and 0.1.4 its re-exported ones.
-        hidden_api=frozenset(
-            {"LEAVE_PATIENCE", "Life", "file", "holds_where", "next_job_change", "os", "wait_any_hold"}
-        ),
-    ),
-    Package(
-        "crates/client",
-        {"roundelay_client": "roundelay_client"},
-        imports="use futures_util as futures_core;\n\n",
-    ),
+    Package("crates/runtime", "roundelay", sources=("roundelay_core",)),
+    Package("crates/client", "roundelay_client", imports="use futures_util as futures_core;\n\n"),
 ]
 
 
@@ -88,7 +99,6 @@ class Crate:
     """The documentation of one crate."""
 
     json: Json
-    hidden_api: frozenset[str]
 
     def item(self, number: int) -> Json:
         return dict(self.json["index"][str(number)])
@@ -99,9 +109,7 @@ class Crate:
 
     def is_released(self, item: Json) -> bool:
         is_hidden = {"other": "#[doc(hidden)]"} in item["attrs"]
-        is_former_name = item["deprecation"] is not None
-        name = item["inner"].get("use", item)["name"]
-        return not is_hidden or is_former_name or name in self.hidden_api
+        return not is_hidden and item["deprecation"] is None
 
     def definition(self, number: int) -> Definition:
         return tuple(self.json["paths"][str(number)]["path"])
@@ -127,6 +135,8 @@ class Scope:
 
     crate: Crate
     paths: dict[Definition, str]
+    #: The methods, constants and variants that are gone on purpose.
+    breaks: frozenset[str]
     #: Replacements for type parameters and lifetimes. `'_` stands for all elided lifetimes.
     names: dict[str, str] = field(default_factory=dict)
 
@@ -137,8 +147,7 @@ class Scope:
         """Replaces each parameter by an example, because only a concrete type can be checked."""
         names = {}
         for parameter in generics["params"]:
-            example = EXAMPLES.get(parameter["name"], "u8")
-            names[parameter["name"]] = "'static" if "lifetime" in parameter["kind"] else example
+            names[parameter["name"]] = "'static" if "lifetime" in parameter["kind"] else "u8"
         return self.given(names)
 
     def name(self, name: str) -> str:
@@ -236,6 +245,10 @@ def where(conditions: list[str]) -> str:
     return f" where {', '.join(conditions)}" if conditions else ""
 
 
+def is_nameable(code: str) -> bool:
+    return not re.search(r"(?<!')\b_\b", code)
+
+
 def identifier(path: str) -> str:
     return path.replace("::", "__")
 
@@ -252,16 +265,20 @@ def check_function(scope: Scope, path: str, function: Json, *outer: Json) -> str
         names, types[0] = ["'this", *names], f"&'this {types[0][1:]}"
         result = scope.given({"'_": "'this"}).result(function["sig"]["output"])
 
-    call = f"{path}({', '.join(f'a{index}' for index in range(len(inputs)))})"
+    # Only the body of a function can infer a type that the tests cannot name.
+    values = [f"a{index}" if is_nameable(each) else f"any::<{each}>()" for index, each in enumerate(types)]
+    call = f"{path}({', '.join(values)})"
     if header["is_async"]:
         conditions += [f"{name}: Send" for name in names if not name.startswith("'")]
         types = [f"{each} + Send" if each.startswith("impl ") else each for each in types]
-        call = f"is_send({call})"
+        call = f"is_send({call}).await"
+    if not is_nameable(result):
+        call, result = f"let _: {result.removeprefix(' -> ')} = {call};", ""
 
     prefix = "async " if header["is_async"] else "const " if header["is_const"] else ""
-    arguments = ", ".join(f"a{index}: {each}" for index, each in enumerate(types))
+    arguments = ", ".join(f"a{index}: {each}" for index, each in enumerate(types) if is_nameable(each))
     signature = f"{prefix}fn {identifier(path)}{angled(names)}({arguments}){result}{where(conditions)}"
-    return f"{signature} {{ {call}{'.await' if header['is_async'] else ''} }}"
+    return f"{signature} {{ {call} }}"
 
 
 def is_exhaustive(item: Json) -> bool:
@@ -295,11 +312,12 @@ def check_fields(scope: Scope, path: str, item: Json, kind: Json | str) -> Itera
         yield f"let _ = |it: &mut It, new: {each}| if let {path} {{ {name}: old, .. }} = it {{ *old = new }};"
 
 
-def check_variants(scope: Scope, item: Json) -> Iterator[str]:
-    variants = [scope.crate.item(number) for number in item["inner"]["enum"]["variants"]]
+def check_variants(scope: Scope, path: str, item: Json) -> Iterator[str]:
+    released = [scope.crate.item(number) for number in item["inner"]["enum"]["variants"]]
+    variants = [each for each in released if f"{path}::{each['name']}" not in scope.breaks]
     for each in filter(scope.crate.is_released, variants):
         yield from check_fields(scope, f"It::{each['name']}", each, each["inner"]["variant"]["kind"])
-    if is_exhaustive(item):
+    if is_exhaustive(item) and variants == released:
         patterns = " | ".join(f"It::{each['name']} {{ .. }}" for each in variants)
         yield f"let _ = |it: It| match it {{ {patterns} => {{}} }};"
 
@@ -321,7 +339,7 @@ def implemented_traits(scope: Scope, blocks: list[Json]) -> list[str]:
             (each["name"], each["inner"]["assoc_type"]) for each in items if "assoc_type" in each["inner"]
         ]
         trait = example.path(block["trait"], *(f"{name} = {example.type(it['type'])}" for name, it in types))
-        if not re.search(r"\b_\b", f"{owner}: {trait}"):
+        if is_nameable(f"{owner}: {trait}"):
             traits.setdefault(owner, set()).add(trait)
     return [f"{owner}: {' + '.join(sorted(each))}" for owner, each in sorted(traits.items())]
 
@@ -342,7 +360,9 @@ def check_type(scope: Scope, path: str, aliases: list[str], item: Json) -> Itera
         f"let _ = |it: It| -> {example_of(scope, each, inner['generics'])} {{ it }};" for each in aliases
     ]
     lines += (
-        check_variants(example, item) if kind == "enum" else check_fields(example, path, item, inner["kind"])
+        check_variants(example, path, item)
+        if kind == "enum"
+        else check_fields(example, path, item, inner["kind"])
     )
     yield f"fn {identifier(path)}(){where(implemented_traits(scope, blocks))} {{"
     yield from (f"    {line}" for line in lines)
@@ -351,6 +371,8 @@ def check_type(scope: Scope, path: str, aliases: list[str], item: Json) -> Itera
     for block in (block for block in blocks if not block["trait"]):
         inside = scope.given({"Self": scope.type(block["for"])})
         for each in map(scope.crate.item, scope.crate.released(block["items"])):
+            if f"{path}::{each['name']}" in scope.breaks:
+                continue
             if function := each["inner"].get("function"):
                 check = check_function(inside, f"{path}::{each['name']}", function, block["generics"])
                 # Serde generates methods whose bounds the tests cannot name.
@@ -416,22 +438,35 @@ def read(home: Path, crate: str) -> Json:
     return content
 
 
-def check_package(home: Path, package: Package) -> Iterator[str]:
-    crates = {name: Crate(read(home, it), package.hidden_api) for name, it in package.crates.items()}
+def read_breaks(commit: str, crate: str) -> frozenset[str]:
+    path = ROOT / "crates/cli/tests/released" / commit / "breaks.toml"
+    breaks = tomllib.loads(path.read_text()) if path.exists() else {}
+    items = (item for each in breaks.values() for item in each.get("api.rs", []))
+    return frozenset(item for item in items if item.startswith(f"{crate}::"))
+
+
+def check_breaks(breaks: frozenset[str]) -> str:
+    items = (item.rpartition("::") for item in sorted(breaks))
+    checks = "".join(BREAK.format(owner=owner, name=name) for owner, _, name in items)
+    return BREAKS.format(checks=checks) if checks else ""
+
+
+def check_package(home: Path, package: Package, breaks: frozenset[str]) -> Iterator[str]:
+    crates = [Crate(read(home, name)) for name in (package.crate, *package.sources)]
     exports: dict[Definition, set[str]] = {}
-    for name, crate in crates.items():
-        for definition, path in crate.exports(crate.item(crate.json["root"]), name):
+    for definition, path in crates[0].exports(crates[0].item(crates[0].json["root"]), package.crate):
+        if path not in UNPROMISED:
             exports.setdefault(definition, set()).add(path)
 
     # The main path of an item is the one that is most like its definition.
-    def distance(definition: Definition, path: str) -> tuple[bool, int, int, str]:
+    def distance(definition: Definition, path: str) -> tuple[int, int, str]:
         new_names = set(path.split("::")[1:]) - set(definition)
-        return not path.startswith("core::"), len(new_names), -path.count("::"), path
+        return len(new_names), -path.count("::"), path
 
     paths = {key: min(each, key=lambda path: distance(key, path)) for key, each in exports.items()}
     items = {
         crate.definition(item["id"]): (crate, item)
-        for crate in crates.values()
+        for crate in crates
         for number, item in crate.json["index"].items()
         if number in crate.json["paths"] and "module" not in item["inner"]
     }
@@ -444,7 +479,7 @@ def check_package(home: Path, package: Package) -> Iterator[str]:
 
         aliases = sorted(exports[definition] - {path})
         yield ""
-        yield from check_item(Scope(crate, paths), path, aliases, item)
+        yield from check_item(Scope(crate, paths, breaks), path, aliases, item)
 
 
 def main(commit: str, directory: str) -> None:
@@ -453,8 +488,9 @@ def main(commit: str, directory: str) -> None:
 
     for package in PACKAGES:
         header = HEADER.format(commit=commit, imports=package.imports)
-        code = "".join(f"{line}\n" for line in check_package(home, package))
-        (Path(__file__).parents[1] / package.directory / "tests/released/api.rs").write_text(header + code)
+        breaks = read_breaks(commit, package.crate)
+        code = "".join(f"{line}\n" for line in check_package(home, package, breaks))
+        (ROOT / package.directory / "tests/released/api.rs").write_text(header + code + check_breaks(breaks))
 
 
 if __name__ == "__main__":

@@ -1,10 +1,11 @@
-//! The public API of release 859ad65a. `make released` writes this file: do not edit it.
+//! The public API of release 4a90af61. `make released-api` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
 use futures_util as futures_core;
 
 fn is_send<T: Send>(future: T) -> T { future }
+const fn any<T>() -> T { loop {} }
 
 fn roundelay_client__AcquireBuilder() where roundelay_client::AcquireBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<roundelay_client::Hold, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::AcquireBuilder as std::future::IntoFuture>::Output> + Send)>>> {
     type It = roundelay_client::AcquireBuilder;

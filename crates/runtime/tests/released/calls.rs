@@ -6,7 +6,6 @@ use roundelay::{
     ForgetError, Gossip, Group, Guard, Guest, Lagged, LinkStatus, LockError, LockName, Loss,
     Multicast, Name, Node, PublishError, Reach, Rumor, Rumors, SendError, SnapshotError,
     SnapshotRequest, Spread, StartError, Topic, View,
-    core::{founding, gossip, node},
 };
 use std::{
     io,
@@ -58,12 +57,12 @@ async fn hold(guard: Guard) {
 }
 
 async fn group(node: &Node, name: Name) {
-    let _: Result<View, founding::StartError> = is_send(node.start_group()).await;
+    let _: Result<View, _> = is_send(node.start_group()).await;
     let _: Result<View, ForceError> = is_send(node.force([name.clone()])).await;
     let _: Result<(), ForgetError> = is_send(node.forget(name)).await;
     let _: View = is_send(node.wait_installed()).await;
-    let _: node::Status = is_send(node.status()).await;
-    let _: Vec<gossip::Member> = is_send(node.members()).await;
+    let _ = is_send(node.status()).await;
+    let _: Vec<_> = is_send(node.members()).await;
     let _: Vec<LinkStatus> = is_send(node.links()).await;
     is_send(node.leave()).await;
 }

@@ -1,12 +1,11 @@
 //! A program written against the released library: the compiler names what it no longer finds.
 //!
-//! `api.rs` is generated, and uses every public item of the last release, also in `roundelay::core`. That release
-//! passed this test, so it covers the earlier ones. `calls.rs` has calls whose types have to be inferred.
+//! `api.rs` is generated, and uses every promised item of the newest release. `calls.rs` has calls whose types have to
+//! be inferred.
 //!
 //! New functions and types may be added. A new field or variant breaks programs that list all of them, unless the
 //! type is `#[non_exhaustive]`.
 
-#![allow(deprecated, reason = "old names keep working")]
 #![allow(dead_code, reason = "most of this only has to compile")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -1,28 +1,72 @@
-//! This version has all interfaces of the released ones. It may add to them, but not change them.
+//! This version has all interfaces of the newest release. It may add to them, and changes only those in `breaks.toml`.
 
 use super::{
     commands::Commands,
-    events, lists,
+    events, home, lists, newest,
     proto::{self, Comparison},
-    releases,
     shape::Shapes,
 };
 use crate::harness::PROGRAM;
-use std::{fs, path::Path};
+use serde::Deserialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
 
-/// The protobuf files, and whether programs use the names in them.
-pub(crate) const PROTOS: [(&str, bool); 2] =
-    [("crates/client/proto/client.proto", true), ("crates/runtime/proto/roundelay.proto", false)];
+const CLIENT_PROTO: &str = "crates/client/proto/client.proto";
+const NODE_PROTO: &str = "crates/runtime/proto/roundelay.proto";
 
-/// Fails if `missing` finds a difference from this file of any release.
-fn check(file: &str, missing: impl Fn(&Path) -> Vec<String>) {
-    let mut all = Vec::new();
-    for release in releases() {
-        let path = release.join(file);
-        let found = missing(&path);
-        all.extend(found.into_iter().map(|what| format!("{what}\n    as in {}", path.display())));
+/// The messages of the node protocol that data directories contain. The others may change freely.
+const STORED: [&str; 7] =
+    ["Kept", "Record", "KeptHolds", "KeptHold", "Jobs", "TopicValue", "Labels"];
+
+/// An intended break, from `breaks.toml` in the directory of the newest release.
+#[derive(Deserialize)]
+struct Break {
+    reason: String,
+    /// For each listing, the differences in the words of its comparison.
+    #[serde(flatten)]
+    differences: BTreeMap<String, Vec<String>>,
+}
+
+/// The differences from this listing that are intended.
+fn intended(file: &str) -> BTreeSet<String> {
+    let release = home().join(newest());
+    let text = fs::read_to_string(release.join("breaks.toml")).unwrap_or_default();
+    let breaks: BTreeMap<String, Break> = toml::from_str(&text).unwrap();
+
+    let mut intended = BTreeSet::new();
+    for (name, Break { reason, mut differences }) in breaks {
+        assert!(!reason.is_empty(), "the break {name} has no reason");
+        // `library_api.py` reads the names of the libraries.
+        for listing in differences.keys().filter(|listing| *listing != "api.rs") {
+            assert!(release.join(listing).exists(), "the break {name} names no listing: {listing}");
+        }
+
+        intended.extend(differences.remove(file).unwrap_or_default());
     }
-    assert!(all.is_empty(), "released interfaces must keep working:\n{}", all.join("\n"));
+    intended
+}
+
+/// Fails unless `missing` finds exactly the intended differences from this listing of the newest release.
+fn check(file: &str, missing: impl Fn(&Path) -> Vec<String>) {
+    let path = home().join(newest()).join(file);
+    let found = BTreeSet::from_iter(missing(&path));
+    let intended = intended(file);
+
+    let unintended: Vec<_> = found.difference(&intended).collect();
+    assert!(
+        unintended.is_empty(),
+        "this version differs from {}; restore these, or list them in breaks.toml if users gain: {unintended:#?}",
+        path.display()
+    );
+
+    let outdated: Vec<_> = intended.difference(&found).collect();
+    assert!(
+        outdated.is_empty(),
+        "these are no breaks; remove them from breaks.toml: {outdated:#?}"
+    );
 }
 
 fn check_list(file: &str, now: &lists::List) {
@@ -71,12 +115,18 @@ fn variables() {
 
 #[test]
 fn messages_and_calls() {
-    let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    for (path, compare_names) in PROTOS {
-        let now = proto::read(&home.join(path));
-        let file = path.rsplit('/').next().unwrap();
-        check(file, |was| Comparison::missing(&proto::read(was), &now, compare_names));
-    }
+    let now = proto::read(&workspace().join(CLIENT_PROTO));
+    check("client.proto", |was| Comparison::of_interface(&proto::read(was), &now));
+}
+
+#[test]
+fn stored_messages() {
+    let now = proto::read(&workspace().join(NODE_PROTO));
+    check("roundelay.proto", |was| Comparison::of_stored(&proto::read(was), &now, &STORED));
+}
+
+fn workspace() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Writes the descriptions of all interfaces of a program, whose sources are in `source`.
@@ -89,7 +139,7 @@ pub(crate) fn describe(program: &Path, source: &Path, release: &Path) {
     write("exit-codes.txt", lists::write(&lists::exit_codes(program)));
     write("variables.txt", lists::write(&lists::variables(program, None)));
     lists::write_settings(program, &release.join("roundelay.toml"));
-    for (path, _) in PROTOS {
+    for path in [CLIENT_PROTO, NODE_PROTO] {
         fs::copy(source.join(path), release.join(Path::new(path).file_name().unwrap())).unwrap();
     }
 }

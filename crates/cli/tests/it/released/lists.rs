@@ -71,6 +71,8 @@ fn metrics_in(text: &str) -> List {
         if let Some((name, kind)) =
             line.strip_prefix("# TYPE ").and_then(|line| line.split_once(' '))
         {
+            // Only the classic format has this suffix in the name of a family.
+            let name = name.trim_end_matches("_total");
             metrics.insert(format!("family {name}"), kind.to_owned());
         } else if !line.starts_with('#') {
             let name = line.split(['{', ' ']).next().unwrap();
@@ -142,7 +144,6 @@ const COMMANDS: &[&str] = &[
     "unlock deploy 0123456789abcdef",
     "unlock deploy malformed",
     "unlock deploy --break",
-    "holds off",
     "lock slow --schedule @yearly --time-limit 1s -- sleep 60",
     "publish config text --retain",
     "get config",

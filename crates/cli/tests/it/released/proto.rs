@@ -24,18 +24,24 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Describes the parts of `was` that were removed, or have another number or type in `now`.
-    pub(crate) fn missing(
+    /// Describes the parts of `was` that were removed, or have another name, number or type in `now`.
+    pub(crate) fn of_interface(was: &DescriptorPool, now: &DescriptorPool) -> Vec<String> {
+        let mut comparison = Self { compare_names: true, ..Self::default() };
+        comparison.services(was, now);
+        was.all_messages().for_each(|message| comparison.root(&message, now));
+        comparison.missing
+    }
+
+    /// Describes the parts of these messages that were removed, or have another number or type in `now`.
+    pub(crate) fn of_stored(
         was: &DescriptorPool,
         now: &DescriptorPool,
-        compare_names: bool,
+        names: &[&str],
     ) -> Vec<String> {
-        let mut comparison = Self { compare_names, ..Self::default() };
-        comparison.services(was, now);
-        for message in was.all_messages() {
-            if compare_names || !is_nested(&message, was) {
-                comparison.root(&message, now);
-            }
+        let mut comparison = Self::default();
+        for name in names {
+            let message = was.all_messages().find(|message| message.name() == *name).expect(name);
+            comparison.root(&message, now);
         }
         comparison.missing
     }
@@ -128,11 +134,4 @@ fn shape(field: &FieldDescriptor) -> String {
         Cardinality::Repeated => format!("repeated {kind}"),
         _ => kind,
     }
-}
-
-/// Whether a message is the type of a field of another one.
-fn is_nested(message: &MessageDescriptor, pool: &DescriptorPool) -> bool {
-    let others = pool.all_messages().filter(|other| other != message);
-    let mut fields = others.flat_map(|other| other.fields().collect::<Vec<_>>());
-    fields.any(|field| matches!(field.kind(), Kind::Message(inner) if inner == *message))
 }
