@@ -4,15 +4,13 @@ CARGO ?= cargo
 # The optimized program, as users run it.
 ROUNDELAY ?= $(CARGO) run --release --locked --quiet --
 RELEASE_LIST = crates/cli/tests/released/commits.txt
-RELEASES := $(shell cat $(RELEASE_LIST))
-# The commits that agents are upgraded from and downgraded to.
-export BEFORE ?= $(lastword $(RELEASES))
+# The newest release. Agents are upgraded from it, and the interfaces are compared with it.
+BEFORE := $(shell tail -n 1 $(RELEASE_LIST))
 
 TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
 DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
-# `make before` puts the sources and the program of each commit into a directory below this one.
+# `make before` puts the sources and the program of a commit into a directory below this one.
 BEFORE_DIR = $(abspath $(TARGET_DIR))/before
-require_before = for commit in $(BEFORE); do [ -e '$(BEFORE_DIR)'/$$commit/roundelay ] || exit 1; done
 
 # Packages (CONTRIBUTING.md). With PROGRAM=FILE, they contain that program instead of a new build.
 PROGRAM ?=
@@ -68,7 +66,7 @@ THREADS ?= 8
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms check-arm64 instructions
 .PHONY: build-short-tests test-basics test-python-basics test-released-python sim-agents-short
 .PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
-.PHONY: test-older test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released before
+.PHONY: test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released released-api before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
 
 help:                                ## this list
@@ -101,9 +99,8 @@ ci ci-full: COMPUTING = test-simulator+instructions test-agents sim platforms
 # A release build takes minutes.
 ci ci-full: export ROUNDELAY = $(DEBUG_PROGRAM)
 
-ci-full: test                        ## the same with all releases, all models and 100,000 seeds: for protocols and formats
-ci-full: BEFORE = $(RELEASES)
-ci-full: WAITING += test-older test-many-members
+ci-full: test                        ## the same with all models and 100,000 seeds: for protocols and formats
+ci-full: WAITING += test-many-members
 ci-full: COMPUTING += check-arm64 model
 ci-full: export AGENT_SEEDS = 0..100
 ci-full: export SWEEP = 0..100000
@@ -176,23 +173,17 @@ test-lecture: lecture-if-possible    ## the lecture in a browser, from the progr
 
 test-python: python-if-possible $(if $(PROGRAM),,build-tests) ## the Python client, the wheel and the Debian package
 	@$(with_python) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) $(PYTHON_TESTS) \
-	  -m 'not slow and not older_release' $(RELEASED_TESTS:%=--ignore %)
+	  -m 'not slow' $(RELEASED_TESTS:%=--ignore %)
 
-test-released-python: python-if-possible build-tests ## the Python tests of each release, with its own client and with this one
+test-released-python: python-if-possible build-tests ## compares the Python client with that of the newest release
 	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) $(RELEASED_TESTS)
 
 test-bench: python-if-possible build-tests ## the driver and the probes of `make bench`, at tiny sizes
 	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' PROBES='$(TARGET_DIR)/debug/examples/probes' \
 	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
 
-test-older: BEFORE = $(RELEASES)
-test-older: before python-env build-tests ## groups and clients with the programs of the releases before the newest
-	@$(require_before)
-	$(call run_tests,--test it) --ignored older_release
-	PROGRAM='$(DEBUG_PROGRAM)' $(PYTEST) $(PYTHON_TESTS) -m older_release
-
 test-packages: program python-env    ## installs and uses every package, and runs the samples in all languages
-	PROGRAM='$(DIST)/roundelay' $(PYTEST) $(PYTHON_TESTS) -m 'not older_release'
+	PROGRAM='$(DIST)/roundelay' $(PYTEST) $(PYTHON_TESTS)
 
 test-many-members:                   ## follows the advice of `doctor` in a group of 34 members
 	$(call run_tests,--test it) --ignored too_many_members
@@ -272,7 +263,7 @@ fleet:                               ## starts 30 agents (or AGENTS=N), and repl
 
 # PROGRAM=FILE and EARLIER=FILE replace the release builds of this version and of BEFORE. An empty EARLIER leaves that out.
 BENCH_DIR = $(abspath $(TARGET_DIR))/bench
-EARLIER_SOURCE = $(BENCH_DIR)/$(lastword $(BEFORE))
+EARLIER_SOURCE = $(BENCH_DIR)/$(BEFORE)
 EARLIER ?= $(EARLIER_SOURCE)/target/release/roundelay
 
 bench: $(if $(EARLIER),$(EARLIER_SOURCE) $(EARLIER))
@@ -284,7 +275,7 @@ bench: python-env                    ## the tables and the plot of docs/performa
 	  --probes '$(BENCH_DIR)/release/examples/probes' --results '$(BENCH_DIR)/results.json' $(ARGS)
 
 $(EARLIER_SOURCE):
-	mkdir -p '$@.part' && git archive $(lastword $(BEFORE)) | tar -xm -C '$@.part' && mv '$@.part' '$@'
+	mkdir -p '$@.part' && git archive $(BEFORE) | tar -xm -C '$@.part' && mv '$@.part' '$@'
 
 $(EARLIER_SOURCE)/target/release/roundelay: | $(EARLIER_SOURCE)
 	cd '$(EARLIER_SOURCE)' && $(CARGO) build --release --locked --target-dir target
@@ -313,9 +304,9 @@ fuzz:                                ## malformed messages, stored files, lists 
 	FUZZ_SEED=$$seed FUZZ_ROUNDS=$${FUZZ_ROUNDS:-50} PROPTEST_RNG_SEED=$$seed PROPTEST_CASES=20000 \
 	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests wire::tests storage::tests
 
-upgrade: before                      ## agents from the newest release (or BEFORE=COMMIT) to this version and back, under load
-	@$(require_before)
-	$(CARGO) test --workspace --locked --test it -- --nocapture operations::release
+upgrade: before                      ## upgrades agents from the newest release to this version
+	@[ -e '$(BEFORE_DIR)/$(BEFORE)/roundelay' ]
+	$(CARGO) test --workspace --locked --test it -- --nocapture operations::release released::refusal
 
 released:                            ## samples and interfaces of the new release COMMIT: see docs/internals/releasing.md
 	@[ -n '$(COMMIT)' ] || { echo 'the release is not named; run `make released COMMIT=...`'; exit 1; }
@@ -326,12 +317,12 @@ released:                            ## samples and interfaces of the new releas
 	COMMIT=$(COMMIT) $(CARGO) test --workspace --locked --test it -- --ignored released::make::
 	grep -qx $(COMMIT) $(RELEASE_LIST) || echo $(COMMIT) >>$(RELEASE_LIST)
 
-before:                              ## builds the program of the newest release (or BEFORE=COMMIT) for the upgrade tests
-	@for commit in $(BEFORE); do \
-	  CARGO='$(CARGO)' packaging/build-commit.sh $$commit '$(TARGET_DIR)'; status=$$?; \
-	  if [ $$status = 3 ] && [ -z "$$CI" ]; then echo "skipped: the upgrade from $$commit"; \
-	  elif [ $$status != 0 ]; then exit $$status; fi; \
-	done
+released-api: before                 ## writes each api.rs again, after a change in the list of intended breaks
+	$(PYTHON) packaging/library_api.py $(BEFORE) '$(BEFORE_DIR)/$(BEFORE)'
+
+before:                              ## builds the program of the newest release for the upgrade tests
+	@CARGO='$(CARGO)' packaging/build-commit.sh $(BEFORE) '$(TARGET_DIR)'; status=$$?; \
+	if [ $$status = 3 ] && [ -z "$$CI" ]; then echo 'skipped: the upgrade from $(BEFORE)'; else exit $$status; fi
 
 instructions:                        ## counts the instructions of common operations (needs valgrind)
 	@$(call with_tool,valgrind) $(CARGO) bench -p roundelay-core --bench instructions --locked --quiet

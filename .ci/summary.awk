@@ -36,11 +36,10 @@ match($0, /skipped in [^ ]+: /) { lacks[program, substr($0, RSTART + 11, RLENGTH
 /^[0-9.]+s call / { took[$3] = $1 + 0 }
 /^(FAILED|ERROR) [^ ]+\.py/ { failures = failures "  " $2 "\n" }
 match($0, /^SKIPPED \[[0-9]+\] [^ ]+ /) { skip(substr($2, 2) + 0, substr($0, RLENGTH + 1)) }
-# The step `test-python` repeats the basic tests, and `test-older` runs some that it leaves out.
+# The step `test-python` repeats the basic tests.
 /^[0-9]+ [a-z]+.* in [0-9.]+s/ && !(is_step("test-python-basics") && "test-python" in has_run) {
     for (i = 2; i <= NF; i++) {
         if ($i ~ /^deselected/ && is_step("test-python")) left_out += $(i - 1)
-        if ($i ~ /^passed/ && is_step("test-older")) left_out -= $(i - 1)
         if ($i ~ /^passed/) passed += $(i - 1)
         if ($i ~ /^(failed|error)/) failed += $(i - 1)
     }
@@ -60,7 +59,7 @@ END {
         else skip(1, result[test])
     }
 
-    if (left_out > 0) skip(left_out, "slow or with older programs, in Python (make test-packages, make test-older)")
+    if (left_out > 0) skip(left_out, "slow, in Python (make test-packages)")
 
     printf "\nSteps, %d min %d s in all:\n%s", seconds / 60, seconds % 60, step_times
     print_slowest(20)
