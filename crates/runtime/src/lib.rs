@@ -83,6 +83,7 @@ mod lease;
 mod limits;
 mod lock;
 mod mailbox;
+mod mismatch;
 mod multicast;
 mod node;
 #[doc(hidden)]
@@ -122,6 +123,7 @@ pub use gossip::{Publisher, Rumors, Spread};
 pub use holders::{Holder, HolderChanges, Holders};
 pub use limits::{Limits, RUMOR_BYTES_MAX};
 pub use lock::Guard;
+pub use mismatch::Mismatch;
 pub use multicast::{Deliveries, Multicast};
 pub use node::Node;
 pub use readiness::NotReady;

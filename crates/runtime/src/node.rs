@@ -11,7 +11,7 @@ use crate::{
     transport::{FailedLink, RefusedCalls},
 };
 use roundelay_core::{
-    Name, NodeId, Time, View, bootstrap,
+    Name, NodeId, Time, View, bootstrap, change,
     gossip::{Gossip, Member, Usage},
     stack::{self, Status},
 };
@@ -152,6 +152,13 @@ impl Node {
     }
 
     async fn force_with(&self, command: stack::Command) -> Result<View, ForceError> {
+        // The core hears only the nodes that have a link. One with another protocol may be part of a working group.
+        if let Some(other) = self.mismatches().first() {
+            let alive =
+                change::ForceError::Alive { name: other.name().clone(), by: self.name().clone() };
+            return Err(ForceError::Refused(alive));
+        }
+
         let answer = self.ask(|reply| Request::Force { command: command.into(), reply }).await;
 
         let outcome = answer.map_err(|Stopped| ForceError::Stopped)?;
@@ -165,6 +172,10 @@ impl Node {
     ///
     /// The member is unknown, alive, or needed for a majority.
     pub async fn forget(&self, member: Name) -> Result<(), ForgetError> {
+        if self.mismatches().iter().any(|other| *other.name() == member) {
+            return Err(ForgetError::Alive);
+        }
+
         let id = member.id();
         let answer = self.ask(|reply| Request::Forget { member, reply }).await;
         answer.unwrap_or(Err(ForgetError::Stopped))?;

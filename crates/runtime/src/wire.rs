@@ -21,15 +21,17 @@ mod roles;
 pub(crate) mod tests;
 pub(crate) mod v1;
 pub(crate) mod values;
+mod version;
 
 pub(crate) use cache::DecodeCache;
 pub(crate) use decode::{Decoded, decode, to_record};
 pub(crate) use encode::{Encoded, encode_in_parts, encode_labeled, encode_names, from_record};
 pub(crate) use fields::{LEASE_MAX, WireError};
 pub(crate) use frame::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, messages};
-pub use hello::PROTOCOL;
 pub(crate) use hello::{
-    Hello, OLDEST, VERSION, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,
+    Hello, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,
 };
 pub(crate) use labels::{append_labels, read_labels};
 pub(crate) use parts::{Part, Parts};
+pub use version::PROTOCOL;
+pub(crate) use version::{Version, decode_mismatch, encode_mismatch};

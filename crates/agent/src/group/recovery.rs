@@ -306,6 +306,14 @@ pub(crate) async fn force(
         )));
     }
 
+    // `--anyway` does not skip this: the agent has answered, and the probes below cover only the named members.
+    if let Some(other) = node.mismatches().first() {
+        return Err(refusal(format!(
+            "{} is running, and its group may still work: {other}",
+            other.name()
+        )));
+    }
+
     let mut checked = addresses.clone();
     checked.retain(|name, _| !request.anyway && name != node.name().as_str());
     if request.relayed {

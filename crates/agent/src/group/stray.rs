@@ -70,6 +70,14 @@ impl StrayGate {
             Some(other) => Some(to_api(other)),
             None => self.second_group.look().await.pop(),
         };
+
+        // An agent with another protocol only seems to be in another group, and could not admit this one anyway.
+        if let Some(mismatch) = self.node.mismatches().first() {
+            return Err(refusal(format!(
+                "{} keeps its group for now: {mismatch}",
+                self.node.name()
+            )));
+        }
         let Some(other) = other else {
             return Err(refusal(format!(
                 "{} keeps its group, because its --join does not lead to another one; run this \

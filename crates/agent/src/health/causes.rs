@@ -1,5 +1,6 @@
-//! Finds the faults that explain other findings: no majority, a machine that reaches nobody, and two nodes without a
-//! connection. The finding about such a cause comes first. The others keep their severity, and lose their remedies.
+//! Finds the faults that explain other findings: another protocol, no majority, a machine that reaches nobody, and two
+//! nodes without a connection. The finding about such a cause comes first.
+//! The others keep their severity, and lose their remedies.
 
 use super::{
     evidence::Evidence,
@@ -7,6 +8,7 @@ use super::{
     majority::CHECK_THIS_MACHINE,
     probe::Failure,
 };
+use roundelay::{Mismatch, PROTOCOL};
 use roundelay_client::{
     api::v1::{self, Finding, Severity},
     description::{Description, observed, observed_at},
@@ -60,6 +62,12 @@ impl<'a> Causes<'a> {
     /// Returns the findings about the agent's place in its group and about the network.
     pub(super) fn leading_findings(&self) -> Vec<Finding> {
         let group = finding(Check::Group, &self.evidence.status.node, self.evidence.verdict());
+        if let Some(protocols) = self.protocols() {
+            let protocols = finding(Check::Versions, "", Err(protocols));
+            let group = self.explain_wait(group, &protocols.subject);
+            return vec![protocols, group];
+        }
+
         let Some(network) = self.network() else { return vec![group] };
         let network = Check::Network.finds("", Severity::Warning, network);
 
@@ -103,6 +111,36 @@ impl<'a> Causes<'a> {
         finding
     }
 
+    /// The usual remedies for an agent that cannot work, such as `force` and `join`, are wrong during an upgrade.
+    fn explain_wait(&self, group: Finding, cause: &str) -> Finding {
+        let status = self.evidence.status;
+        if status.quorum && !status.changing && status.joins_other.is_none() {
+            return group;
+        }
+        refer(group, observed("locks and ordered messages wait for the upgrade"), cause)
+    }
+
+    /// Names the agents with another protocol, and their versions.
+    fn protocols(&self) -> Option<Description> {
+        let Evidence { status, mismatches, probes, .. } = self.evidence;
+        let describe = |other: &Mismatch| {
+            let name = other.name().as_str();
+            // The handshake does not tell the releases of 0.1 apart.
+            let probe = probes.get(name).and_then(|probe| probe.as_ref().ok());
+            let probed =
+                probe.map(|it| it.version.as_str()).filter(|it| it.starts_with(other.version()));
+            format!("{name} {} (protocol {})", probed.unwrap_or(other.version()), other.protocol())
+        };
+        let others: Vec<String> = mismatches.iter().map(describe).collect();
+
+        (!others.is_empty()).then(|| {
+            let own = format!("{} runs {} (protocol {PROTOCOL})", status.node, status.version);
+            observed(format!("{own}, {}", first_names(&others)))
+                .with_detail("agents with different protocols form no group")
+                .with_remedy(Mismatch::REMEDY)
+        })
+    }
+
     fn network(&self) -> Option<Description> {
         if self.is_alone {
             let start = self.evidence.advise_start("Start the others if they are down");
@@ -125,6 +163,10 @@ impl<'a> Causes<'a> {
     fn cause_for(&self, node: &v1::Member) -> Option<&str> {
         let name = node.name.as_str();
         let evidence = self.evidence;
+        if evidence.has_other_protocol(name) {
+            return Some(Check::Versions.name());
+        }
+
         let has_own_fault = match evidence.probes.get(name) {
             Some(Ok(probe)) => probe.drains,
             Some(Err(why)) => matches!(why, Failure::Stranger(_)),
@@ -137,7 +179,8 @@ impl<'a> Causes<'a> {
         let is_in_pair = self.pairs.iter().any(|pair| pair.contains(&name));
         let is_running = evidence.is_running(name);
         if self.is_alone || is_in_pair || (self.is_shut_out && is_running) {
-            Some(Check::Network.name())
+            // The finding about another protocol takes the place of that about the network.
+            evidence.mismatches.is_empty().then_some(Check::Network.name())
         } else {
             // The loss of other members does not explain that of an observer.
             let is_related = !node.observer || evidence.is_isolated();

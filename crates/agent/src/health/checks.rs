@@ -30,6 +30,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
         last_view: facts.last_view,
         better_informed: facts.better_informed.as_deref(),
         probes,
+        mismatches: &facts.mismatches,
     };
     let causes = Causes::find(&evidence);
     let lines_max = is_brief.then_some(LINES_MAX);
@@ -47,8 +48,11 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
 
     let answers: Vec<&Probe> = evidence.answers().collect();
     let certificate = certificate(examined.certificate.as_ref(), wall_time());
+    // Another protocol is a cause, so its finding leads.
+    if facts.mismatches.is_empty() {
+        findings.push(finding(Check::Versions, "", versions(status, &answers)));
+    }
     findings.extend([
-        finding(Check::Versions, "", versions(status, &answers)),
         finding(Check::Clocks, "", clocks(&answers)),
         finding(Check::Certificate, "", certificate),
     ]);

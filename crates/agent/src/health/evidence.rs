@@ -4,7 +4,7 @@ use super::{
     inspector::Inspector,
     probe::{Failure, Fate, Probe},
 };
-use roundelay::core::view::EPOCH_VIEWS;
+use roundelay::{Mismatch, core::view::EPOCH_VIEWS};
 use roundelay_client::{
     api::{
         majority::{Standing, Voters, standing},
@@ -36,6 +36,8 @@ pub struct Facts {
     pub stuck: Vec<(String, String)>,
     /// The subscribers of this machine that are not well, each with the reason.
     pub subscribers: Vec<(String, Description)>,
+    /// The running agents with another protocol number.
+    pub mismatches: Vec<Mismatch>,
 }
 
 impl Facts {
@@ -57,6 +59,7 @@ impl Facts {
             jobs: Ok(Vec::new()),
             stuck: Vec::new(),
             subscribers: Vec::new(),
+            mismatches: Vec::new(),
         }
     }
 }
@@ -77,6 +80,7 @@ pub(super) struct Evidence<'a> {
     pub(super) last_view: u64,
     pub(super) better_informed: Option<&'a str>,
     pub(super) probes: &'a Probes,
+    pub(super) mismatches: &'a [Mismatch],
 }
 
 impl Evidence<'_> {
@@ -188,6 +192,10 @@ impl Evidence<'_> {
         format!(
             "{advice}. If `force` has named a machine that has not returned since, move its old data directory away first"
         )
+    }
+
+    pub(super) fn has_other_protocol(&self, name: &str) -> bool {
+        self.mismatches.iter().any(|other| other.name().as_str() == name)
     }
 
     /// Says why the link to a node fails, if something answers at its address.

@@ -44,6 +44,8 @@ pub(super) async fn probe_all(facts: &Facts) -> Probes {
 pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
     match evidence.probes.get(&node.name) {
         _ if evidence.is_merely_absent(node) => None,
+        // The finding about the versions covers it.
+        None if evidence.has_other_protocol(&node.name) => None,
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         // The finding about its fitness says why it is no member.
@@ -65,6 +67,7 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
     // Without a majority, the first finding says which machines to start.
     let absent =
         evidence.nodes.iter().filter(|it| evidence.status.quorum && evidence.is_merely_absent(it));
+    let absent = absent.filter(|it| !evidence.has_other_protocol(&it.name));
     let members = evidence.members().count();
 
     let report = |v1::Member { name, .. }: &v1::Member| {

@@ -116,7 +116,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     start_join_check(&plan, &data_dir, &shared.strays).map_err(StartError::System)?;
 
     let group = plan.group.as_ref().map(|group| &group.options);
-    let admission = Admission::new(group, Arc::clone(&shared.strays));
+    let admission =
+        Admission::new(group, Arc::clone(&shared.strays), Arc::clone(&shared.mismatches));
     let profile = options.profile.clone();
     let me =
         Identity { name: plan.name.clone(), instance, listen: advertised, admission, tls, profile };

@@ -20,12 +20,12 @@ pub mod answer {
         Pings(u64),
     }
 }
-/// The introduction of the caller.
+/// The introduction of the caller. Its fields keep their meaning in all protocols, because a node has to know whom it refuses.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hello {
-    /// The oldest protocol version that the caller supports.
+    /// The protocol number of the caller. The called node refuses any other number than its own.
     #[prost(uint32, tag = "1")]
-    pub version: u32,
+    pub protocol: u32,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// The instance of the caller: 16 bytes.
@@ -41,9 +41,6 @@ pub struct Hello {
     /// The group of the caller, if others can join it.
     #[prost(message, optional, tag = "6")]
     pub group: ::core::option::Option<Group>,
-    /// The newest protocol version that the caller supports.
-    #[prost(uint32, tag = "7")]
-    pub newest: u32,
     /// Reverse connection: the called node sends, and the caller answers, because the called node cannot dial the
     /// caller.
     #[prost(bool, tag = "8")]
@@ -60,6 +57,9 @@ pub struct Hello {
     /// Describes the application of the caller. If both nodes have a profile, they only link if the two fit.
     #[prost(string, tag = "12")]
     pub profile: ::prost::alloc::string::String,
+    /// The version of the caller's program, for operators.
+    #[prost(string, tag = "13")]
+    pub release: ::prost::alloc::string::String,
 }
 /// A group that others can join.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -76,17 +76,11 @@ pub struct Group {
 /// The introduction of the called node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Welcome {
-    /// The newest protocol version that the called node supports.
-    #[prost(uint32, tag = "1")]
-    pub version: u32,
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// The instance of the called node: 16 bytes.
     #[prost(bytes = "bytes", tag = "3")]
     pub life: ::prost::bytes::Bytes,
-    /// Whether the called node supports reverse connections. Always true.
-    #[prost(bool, tag = "4")]
-    pub borrows: bool,
     /// Whether the connection stays open as a link.
     #[prost(bool, tag = "5")]
     pub stands: bool,
@@ -115,6 +109,13 @@ pub struct Refused {
     /// A text for operators.
     #[prost(string, tag = "1")]
     pub reason: ::prost::alloc::string::String,
+    /// The called node, if it refuses the protocol number of the caller. These fields, too, are the same in all protocols.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub protocol: u32,
+    #[prost(string, tag = "4")]
+    pub release: ::prost::alloc::string::String,
 }
 /// Several messages, oldest first. Each entry is an encoded Message, so that a message to several peers is
 /// encoded only once.

@@ -1,6 +1,12 @@
 //! Decides which nodes may have links with this one.
 
-use crate::{plan::GroupOptions, stray::Strays, sync::lock, wire::Hello};
+use crate::{
+    mismatch::{Mismatch, Mismatches},
+    plan::GroupOptions,
+    stray::Strays,
+    sync::lock,
+    wire::Hello,
+};
 use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +30,7 @@ pub(crate) struct Admission {
     /// The origin of the group that this node has given up.
     avoided: Option<u64>,
     pub(crate) strays: Arc<Strays>,
+    pub(crate) mismatches: Arc<Mismatches>,
 }
 
 #[derive(Default)]
@@ -73,7 +80,11 @@ impl Reached {
 }
 
 impl Admission {
-    pub(crate) fn new(group: Option<&GroupOptions>, strays: Arc<Strays>) -> Self {
+    pub(crate) fn new(
+        group: Option<&GroupOptions>,
+        strays: Arc<Strays>,
+        mismatches: Arc<Mismatches>,
+    ) -> Self {
         let wants_group = group.is_some_and(|group| group.open);
 
         Self {
@@ -82,6 +93,7 @@ impl Admission {
             join_delay: group.map(|group| (Instant::now(), group.join_delay)),
             avoided: group.and_then(|group| group.avoided),
             strays,
+            mismatches,
         }
     }
 
@@ -202,7 +214,7 @@ impl Admission {
             return None;
         }
 
-        // Version 0.1 drops the origin, so a member that missed a recovery may name another one.
+        // A record of version 0.1.0 lacks the origin, so a member that missed a recovery may name another one.
         // Such a member has no doubts, and calls by name.
         let may_be_stray = expected_member(hello).is_none() || self.strays.doubts(&hello.name);
         let has_other_origin = origin != 0 && hello.origin != 0 && own.run != its.run;
@@ -238,6 +250,26 @@ impl Admission {
             .then(|| format!("this node has given up the group of {peer}, and joins another one"))
     }
 
+    /// Notes a caller with another protocol. Returns whether it is listed now.
+    pub(crate) fn note_mismatch(&self, hello: &Hello, mismatch: &Mismatch) -> bool {
+        let expects_this_node = hello.group.is_some() && expected_member(hello).is_some();
+        self.mismatches.note(mismatch, expects_this_node)
+    }
+
+    /// Returns why there may be no link with a node of this origin in either direction, if both know no group, and
+    /// one with another protocol still runs.
+    ///
+    /// Suppose three of five members restart with a new protocol and without their data, and their list names only these
+    /// three. A link to one of the other two would tell them of the group. Without it, they would create a second one.
+    pub(crate) fn awaits_upgrade(&self, origin: u64) -> Option<String> {
+        if origin != 0 || !lock(&self.state).lacks_group() {
+            return None;
+        }
+
+        let mismatch = self.mismatches.expecting_member()?;
+        Some(format!("no new group is created while {} is in one: {mismatch}", mismatch.name()))
+    }
+
     /// Returns why a caller that connects from `source` and listens at `dial` is refused, if it is.
     pub(crate) fn refuses(
         &self,
@@ -257,7 +289,7 @@ impl Admission {
             return Some(reason);
         }
 
-        self.refuses_name(hello, dial, source)
+        self.awaits_upgrade(hello.used_origin).or_else(|| self.refuses_name(hello, dial, source))
     }
 
     /// Returns why there may be no link to an instance that has answered a dial, if another one has its name.

@@ -19,8 +19,9 @@ use crate::{
         net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
         random,
     },
+    mismatch::Mismatch,
     sync::lock,
-    wire::{self, Hello, Welcome, v1},
+    wire::{self, Hello, Version, Welcome, v1},
 };
 use bytes::Bytes;
 use prost::Message as _;
@@ -170,6 +171,7 @@ impl Connector {
         let (group, origin) = self.me.admission.group();
 
         Hello {
+            version: Version::own(),
             name: self.me.name.clone(),
             instance: self.me.instance,
             callee: callee.cloned(),
@@ -213,19 +215,25 @@ impl Connector {
         let mut io = self.secure(io).await?;
 
         let mut answers = Reader::default();
-        let hello = wire::encode_hello(&hello());
-        let exchanging = exchange(&hello, &mut io, &mut answers);
+        let hello = hello();
+        let encoded = wire::encode_hello(&hello);
+        let exchanging = exchange(&encoded, &mut io, &mut answers);
         let answer =
             patience::timeout(HANDSHAKE_TIMEOUT, exchanging).await.ok_or(DialError::Timeout)??;
 
-        let welcome = to_welcome(answer)?;
+        let welcome = self.read_answer(answer, hello.callee.as_ref())?;
         if welcome.instance == self.me.instance {
             return Err(DialError::Myself);
         }
         if !self.me.admits(&io, &welcome.name) {
             return Err(DialError::OtherCertificate(welcome.name));
         }
+        self.me.admission.mismatches.clear(&welcome.name);
+
         if let Some(reason) = self.me.admission.avoids(&welcome.name, welcome.used_origin) {
+            return Err(DialError::Rejected(reason));
+        }
+        if let Some(reason) = self.me.admission.awaits_upgrade(welcome.used_origin) {
             return Err(DialError::Rejected(reason));
         }
         if !self.me.accepts_profile(&welcome.name, &welcome.profile) {
@@ -233,6 +241,31 @@ impl Connector {
         }
 
         Ok((welcome, io, answers))
+    }
+
+    /// Decodes the answer to an introduction, and notes a node with another protocol.
+    fn read_answer(&self, answer: Bytes, callee: Option<&Name>) -> Result<Welcome, DialError> {
+        use v1::answer::Kind;
+
+        let refused = match v1::Answer::decode(answer).map_err(DialError::invalid)?.kind {
+            Some(Kind::Welcome(welcome)) => {
+                return wire::decode_welcome(&welcome).map_err(DialError::invalid);
+            }
+            Some(Kind::Refused(refused)) => refused,
+            Some(Kind::Pings(_)) | None => return Err(DialError::invalid("empty answer")),
+        };
+        let Some((name, version)) = wire::decode_mismatch(&refused) else {
+            return Err(DialError::Refused(shorten(&refused.reason)));
+        };
+
+        // An unrelated node may have taken the address of the callee.
+        if callee.is_some_and(|callee| *callee != name) {
+            return Err(DialError::OtherName(name));
+        }
+
+        let mismatch = Mismatch::new(self.me.name.clone(), name, version);
+        self.me.admission.mismatches.note(&mismatch, false);
+        Err(DialError::Mismatch(Box::new(mismatch)))
     }
 
     /// Remembers why there is no link to `callee`, or to the unknown node at `address`.
@@ -301,16 +334,6 @@ async fn exchange(
     }
 }
 
-fn to_welcome(answer: Bytes) -> Result<Welcome, DialError> {
-    use v1::answer::Kind;
-
-    match v1::Answer::decode(answer).map_err(DialError::invalid)?.kind {
-        Some(Kind::Welcome(welcome)) => wire::decode_welcome(&welcome).map_err(DialError::invalid),
-        Some(Kind::Refused(refused)) => Err(DialError::Refused(shorten(&refused.reason))),
-        Some(Kind::Pings(_)) | None => Err(DialError::invalid("empty answer")),
-    }
-}
-
 struct Dialer {
     connector: Connector,
     peer: Name,
@@ -338,6 +361,8 @@ pub(super) enum DialError {
     AtLoopback(Box<Self>),
     #[error("it refused the connection: {0}")]
     Refused(String),
+    #[error("{0}")]
+    Mismatch(Box<Mismatch>),
     #[error("the node there is called {0}")]
     OtherName(Name),
     #[error("{0} runs another program, or has another list")]
@@ -376,6 +401,7 @@ impl DialError {
     fn is_refusal(&self) -> bool {
         match self {
             Self::Refused(_)
+            | Self::Mismatch(_)
             | Self::Untrusted
             | Self::Rejected(_)
             | Self::Clock(_)

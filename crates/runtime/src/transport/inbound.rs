@@ -186,7 +186,7 @@ impl Pings {
 
 /// Encodes the reason for refusing or ending a link.
 pub(crate) fn refused(reason: String) -> Bytes {
-    let refused = v1::answer::Kind::Refused(v1::Refused { reason });
+    let refused = v1::answer::Kind::Refused(v1::Refused { reason, ..<_>::default() });
     framed(&v1::Answer { kind: Some(refused) })
 }
 

@@ -96,7 +96,7 @@ impl Connector {
         in_waves(&addresses, update, ask).await;
     }
 
-    /// Asks one machine. A refusal is only a text, which differs between versions. So this calls
+    /// Asks one machine. Most refusals are only a text. So this calls
     /// again without naming its group: if the answer changes, the group was the reason.
     async fn ask(&self, address: &str) -> Option<Answer> {
         let hello = || Hello { wants_link: false, ..self.hello(None, false) };
@@ -104,6 +104,10 @@ impl Connector {
             Ok((Welcome { stance: Stance::Shares, .. }, ..)) => return Some(Answer::OwnGroup),
             Ok((welcome, ..)) => return Some(Answer::Welcome(welcome.name)),
             Err(DialError::Refused(reason)) => reason,
+            // The node runs, and does not say which group it is in. Unless it has been a member, that may be another one.
+            Err(DialError::Mismatch(other)) => {
+                return Some(Answer::OtherGroup(Some(other.name().clone()), Stance::Grants));
+            }
             Err(_) => return None,
         };
 

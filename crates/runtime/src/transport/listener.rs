@@ -14,8 +14,9 @@ use super::{
 };
 use crate::{
     host::net::{TcpListener, TcpStream},
+    mismatch::Mismatch,
     security::tls::Tls,
-    wire::{self, Hello, OLDEST, VERSION, Welcome, v1},
+    wire::{self, Hello, PROTOCOL, Welcome, v1},
 };
 use bytes::Bytes;
 use prost::Message as _;
@@ -242,9 +243,6 @@ impl Caller<'_> {
         match self.read_hello(&mut io, &mut frames).await {
             Ok(hello) => self.answer(hello, io, frames).await,
             Err(HelloError::Gone) => {}
-            Err(HelloError::Version(version)) => {
-                self.refuse(io, &explain_version(self.me.name.as_str(), version));
-            }
             Err(HelloError::OtherProtocol(reason)) => {
                 self.listener.refusals.count_refused();
                 let remote = self.remote;
@@ -267,12 +265,6 @@ impl Caller<'_> {
             Err(error @ FrameError::TooLarge(_)) => return Err(HelloError::invalid(error)),
         };
 
-        // Checked first, because an unknown version may have a different introduction.
-        let newest = hello.newest.max(hello.version);
-        if newest < OLDEST || hello.version > VERSION {
-            return Err(HelloError::Version(newest));
-        }
-
         wire::decode_hello(hello).map_err(HelloError::invalid)
     }
 
@@ -282,9 +274,15 @@ impl Caller<'_> {
             return;
         }
 
+        let dial = dial_back(&hello.listen, self.remote);
+        if hello.version.protocol != PROTOCOL {
+            io.end_with(self.refuse_protocol(&hello, dial.as_deref()));
+            return;
+        }
+        self.me.admission.mismatches.clear(&hello.name);
+
         self.me.admission.wait_turn(&hello).await;
 
-        let dial = dial_back(&hello.listen, self.remote);
         if let Some(reason) = self.refusal(&hello, dial.as_deref()) {
             io.end_with(refused(reason));
             return;
@@ -362,7 +360,13 @@ impl Caller<'_> {
 
         let reason = self.me.admission.refuses(hello, dial, self.source())?;
         self.log_refusal(&reason);
+        self.report_if_mistaken(hello, dial);
 
+        Some(reason)
+    }
+
+    /// Tells the application if a caller from another group takes this node for one of its members.
+    fn report_if_mistaken(&self, hello: &Hello, dial: Option<&str>) {
         if let Some(address) = dial
             && self.me.admission.is_mistaken_for_member(hello)
         {
@@ -373,8 +377,33 @@ impl Caller<'_> {
             // If the driver is busy, it gets this report with the next call.
             let _ = self.listener.events.try_send(event);
         }
+    }
 
-        Some(reason)
+    /// Notes a caller with another protocol number, and returns its refusal.
+    fn refuse_protocol(&self, hello: &Hello, dial: Option<&str>) -> Bytes {
+        let mismatch =
+            Mismatch::new(self.me.name.clone(), hello.name.clone(), hello.version.clone());
+        let mut reason = mismatch.to_string();
+
+        // Only listed callers are logged, because a whole fleet may call every few seconds.
+        if self.is_callee(hello) && self.me.admission.note_mismatch(hello, &mismatch) {
+            self.log_refusal(&reason);
+        } else {
+            self.listener.refusals.count_refused();
+        }
+
+        // This node may have lost its data and created a second group, which it must give up.
+        if self.is_callee(hello) {
+            self.report_if_mistaken(hello, dial);
+        }
+
+        // A stray of version 0.1 calls with and without its group, and stops granting locks only if the two texts differ.
+        if hello.group.is_some() {
+            reason.push_str(". Keep the data directories");
+        }
+
+        let refused = wire::encode_mismatch(&self.me.name, reason);
+        framed(&v1::Answer { kind: Some(v1::answer::Kind::Refused(refused)) })
     }
 
     fn source(&self) -> IpAddr {
@@ -395,8 +424,6 @@ impl Caller<'_> {
 
 enum HelloError {
     Gone,
-    /// The caller and this node have no protocol version in common.
-    Version(u32),
     /// The caller speaks another protocol.
     OtherProtocol(String),
 }
@@ -405,15 +432,6 @@ impl HelloError {
     fn invalid(error: impl ToString) -> Self {
         Self::OtherProtocol(error.to_string())
     }
-}
-
-/// Explains why the node `me` refuses a caller with this version of the protocol.
-fn explain_version(me: &str, version: u32) -> String {
-    let older = if version < VERSION { "the caller" } else { me };
-    format!(
-        "{me} speaks version {VERSION} of the protocol, and its caller speaks version {version}; upgrade \
-         {older} first"
-    )
 }
 
 /// Returns the address to dial a caller back. If the caller listens on all addresses, this uses the

@@ -269,7 +269,7 @@ impl Connection {
                 Ok(None) => {
                     return Poll::Ready(self.write_error.map_or(Ended::Cleanly, Ended::Broken));
                 }
-                Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason })) }))) => {
+                Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason, .. })) }))) => {
                     return Poll::Ready(Ended::WithReason(reason));
                 }
                 Ok(Some(Ok(Answer { kind: Some(Kind::Pings(count)) }))) => {

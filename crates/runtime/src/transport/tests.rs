@@ -1,6 +1,7 @@
 //! Peers that violate the protocol.
 
 mod answering;
+mod mismatch;
 mod tls;
 
 use super::{
@@ -14,7 +15,7 @@ use crate::{
     host::net::TcpListener,
     testing::{local, logs, name, rumor_arrives, sees, soon, with_neighbors},
     wire::{
-        self, FRAME_BYTES_MAX, Hello, MESSAGE_BYTES_MAX, OLDEST, VERSION,
+        self, FRAME_BYTES_MAX, Hello, MESSAGE_BYTES_MAX,
         tests::encode,
         v1::{self, answer::Kind},
     },
@@ -171,22 +172,6 @@ async fn invalid_introductions_are_refused() {
     let mut caller = Caller::call(&node, &v1::Frame { messages: vec![heartbeat()] }).await;
     assert!(caller.refused().await.contains("decode"));
 
-    // A later version that does not support this one, and an earlier version.
-    for (version, older) in [(VERSION + 7, "node"), (OLDEST - 1, "the caller")] {
-        let other = v1::Hello { version, newest: version, ..hello(&node, "peer", 1) };
-        let reason = call(other).await.refused().await;
-        let remedy = format!("version {version}; upgrade {older} first");
-        assert!(reason.contains(&remedy), "{reason}");
-    }
-
-    // A later version that supports this one.
-    let next = v1::Hello { version: VERSION, newest: VERSION + 7, ..hello(&node, "peer", 1) };
-    assert!(matches!(call(next).await.answer().await, Some(Kind::Welcome(_))));
-
-    // The first release announces versions 1 and 2.
-    let first = v1::Hello { version: 1, newest: 2, ..hello(&node, "peer", 1) };
-    assert!(matches!(call(first).await.answer().await, Some(Kind::Welcome(_))));
-
     let other_callee = v1::Hello { callee: "other".into(), ..hello(&node, "peer", 1) };
     let answer = call(other_callee).await.answer().await;
     assert!(
@@ -196,7 +181,8 @@ async fn invalid_introductions_are_refused() {
     let reason = call(hello(&node, "node", 1)).await.refused().await;
     assert!(reason.contains("the name node is already used"), "{reason}");
 
-    let changes: [fn(&mut v1::Hello); 5] = [
+    let changes: [fn(&mut v1::Hello); 6] = [
+        |hello| hello.release = "two\nlines".into(),
         |hello| hello.name = "two words".into(),
         |hello| hello.name.clear(),
         |hello| hello.life = Bytes::from_static(b"short"),

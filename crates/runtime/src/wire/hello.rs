@@ -3,16 +3,9 @@
 use super::{
     fields::{Checked, check, from_instance, to_instance, to_name},
     v1,
+    version::{Version, to_version},
 };
 use roundelay_core::{InstanceId, Name, bootstrap::GroupId, stray::Stance};
-
-/// The number of the protocol that nodes, agents and clients speak. Only nodes with the same number form a group.
-pub const PROTOCOL: u32 = 3;
-
-pub(crate) const VERSION: u32 = 2;
-/// The oldest version that this one supports. Groups are upgraded node by node, so each version has to work
-/// with the previous one.
-pub(crate) const OLDEST: u32 = 2;
 
 /// The maximum length of an address, in bytes: a DNS name and a port.
 const ADDRESS_BYTES_MAX: usize = 262;
@@ -20,6 +13,7 @@ const ADDRESS_BYTES_MAX: usize = 262;
 /// The introduction of a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
+    pub(crate) version: Version,
     pub(crate) name: Name,
     pub(crate) instance: InstanceId,
     /// The node that the caller wants to reach, or `None` to join the network of any node.
@@ -47,6 +41,7 @@ impl Hello {
     /// Creates the introduction of a node without address and group, for any callee.
     pub(crate) fn of(name: Name, instance: InstanceId) -> Self {
         Self {
+            version: Version::own(),
             name,
             instance,
             callee: None,
@@ -78,8 +73,8 @@ pub(crate) struct Welcome {
 
 pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
     v1::Hello {
-        version: OLDEST,
-        newest: VERSION,
+        protocol: hello.version.protocol,
+        release: hello.version.release.clone(),
         name: hello.name.to_string(),
         life: from_instance(hello.instance),
         callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
@@ -99,6 +94,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
 
 pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
     Ok(Hello {
+        version: to_version(hello.protocol, &hello.release)?,
         name: to_name(&hello.name)?,
         instance: to_instance(&hello.life)?,
         callee: match hello.callee.as_str() {
@@ -118,11 +114,8 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
 
 pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
     v1::Welcome {
-        version: VERSION,
         name: welcome.name.to_string(),
         life: from_instance(welcome.instance),
-        // The first release only dials reverse connections to nodes that announce them.
-        borrows: true,
         stands: welcome.is_link,
         checking: welcome.stance == Stance::Checking,
         is_new: welcome.stance == Stance::New,

@@ -143,6 +143,7 @@ fn introductions_survive_encoding() {
             profile: "gossip".into(),
         };
         let hello = Hello {
+            version: super::Version::own(),
             used_origin: 7,
             profile: "gossip".into(),
             name,

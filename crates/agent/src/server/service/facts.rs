@@ -70,6 +70,7 @@ impl Service {
         Facts {
             stuck,
             subscribers,
+            mismatches: calls.node.mismatches(),
             ..Facts::new(calls.status.agent().await, <_>::default(), examined)
         }
     }

@@ -1,6 +1,6 @@
-//! Agents of this and of a future version in one group.
+//! Agents of this and of a future version with the same protocol number, in one group.
 //!
-//! A proxy simulates the future version: it raises the version number in the handshake, and adds
+//! A proxy simulates the future version: it names another release in the handshake, and adds
 //! unknown fields and messages at every level. (`release.rs` tests the previous version.)
 
 use crate::harness::{
@@ -22,8 +22,8 @@ use std::{
 
 /// The length of the preface before the first frame.
 const PREFACE_BYTES: usize = 8;
-/// A protocol version that does not exist yet.
-const NEXT_VERSION: u64 = 3;
+/// A release that does not exist yet.
+const NEXT_RELEASE: &str = "0.99.0";
 /// An unused field number.
 const NEXT_FIELD: u32 = 1000;
 
@@ -95,9 +95,11 @@ impl Translator {
             };
             encoding::bytes::encode(field, &value, &mut extended);
         }
-        // The last value of a field counts. The oldest supported version stays the same.
-        if let Some(newest) = message.fields().find(|field| field.name() == "newest") {
-            encoding::uint64::encode(newest.number(), &NEXT_VERSION, &mut extended);
+        // The last value of a field counts.
+        if let Some(release) =
+            message.get_field_by_name("release").filter(|_| message.name() == "Hello")
+        {
+            encoding::string::encode(release.number(), &NEXT_RELEASE.into(), &mut extended);
         }
         extended.extend(unknown_fields());
         extended

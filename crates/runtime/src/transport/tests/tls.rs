@@ -292,8 +292,10 @@ async fn certificate_is_valid_for_one_name() {
     io.stream().write_all(&[&PREFACE[..], &framed(&hello(&p1, "p3", 9))].concat()).await.unwrap();
 
     let answer = Reader::default().frame(io.stream(), ANSWER_BYTES_MAX).await.unwrap().unwrap();
-    let refused =
-        Kind::Refused(v1::Refused { reason: "the certificate is not valid for p3".into() });
+    let refused = Kind::Refused(v1::Refused {
+        reason: "the certificate is not valid for p3".into(),
+        ..<_>::default()
+    });
     assert_eq!(v1::Answer::decode(answer).unwrap().kind, Some(refused));
     logs(&mut server_events, "was refused: the certificate is not valid for p3").await;
     p1.leave().await;

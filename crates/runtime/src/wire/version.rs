@@ -1,0 +1,67 @@
+//! The version that a node states in its introduction, or when it refuses that of a caller.
+
+use super::{
+    fields::{Checked, check, to_name},
+    v1,
+};
+use roundelay_core::Name;
+use std::fmt;
+
+/// The number of the protocol that nodes, agents and clients speak. Only nodes with the same number form a group.
+pub const PROTOCOL: u32 = 3;
+
+/// The maximum length of a release, in bytes.
+const RELEASE_BYTES_MAX: usize = 32;
+
+/// Version 0.1 sends no release, and its refusal has only a text: the name of the node, and then these words.
+const REFUSAL_OF_0_1: &str = " speaks version 2 of the protocol";
+
+/// The version of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Version {
+    pub(crate) protocol: u32,
+    /// The version of the program, such as `0.2.0`. It is only for operators.
+    pub(crate) release: String,
+}
+
+impl Version {
+    pub(crate) fn own() -> Self {
+        Self { protocol: PROTOCOL, release: env!("CARGO_PKG_VERSION").into() }
+    }
+
+    fn of_0_1() -> Self {
+        Self { protocol: 2, release: "0.1".into() }
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "version {} (protocol {})", self.release, self.protocol)
+    }
+}
+
+pub(super) fn to_version(protocol: u32, release: &str) -> Checked<Version> {
+    if release.is_empty() && protocol < PROTOCOL {
+        return Ok(Version::of_0_1());
+    }
+
+    check(release.len() <= RELEASE_BYTES_MAX, "release")?;
+    check(release.bytes().all(|byte| byte.is_ascii_graphic()), "release")?;
+    Ok(Version { protocol, release: release.into() })
+}
+
+/// Encodes the refusal of a caller with another protocol number, by the node `name`.
+pub(crate) fn encode_mismatch(name: &Name, reason: String) -> v1::Refused {
+    let Version { protocol, release } = Version::own();
+    v1::Refused { reason, name: name.to_string(), protocol, release }
+}
+
+/// Returns the name and the version of the node that has sent this refusal, if its protocol number is the reason.
+pub(crate) fn decode_mismatch(refused: &v1::Refused) -> Option<(Name, Version)> {
+    if refused.protocol == 0 {
+        let (name, _) = refused.reason.split_once(REFUSAL_OF_0_1)?;
+        return Some((to_name(name).ok()?, Version::of_0_1()));
+    }
+
+    Some((to_name(&refused.name).ok()?, to_version(refused.protocol, &refused.release).ok()?))
+}
