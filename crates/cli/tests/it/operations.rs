@@ -26,6 +26,7 @@ mod python;
 mod quick_start;
 mod ready;
 mod recovery;
+mod release;
 mod reports;
 mod restarts;
 mod rolling;
