@@ -208,6 +208,11 @@ def main(arguments: list[str]) -> None:
                 cluster.wait_for_readiness(pod, True)
         case ["wait", "pod", pod, "--for", "condition=Ready=false"]:
             cluster.wait_for_readiness(pod, False)
+        case ["wait", "pod", "--selector", _, "--for", "delete", "--timeout", _]:
+            assert not cluster.pods
+        case ["set", "image", "statefulset", cluster.name, *images]:
+            assert images[::2] == [container["name"] for container in cluster.template["containers"]]
+            cluster.restart()
         case ["exec", pod, "-c", container, "--", *_] if container in cluster.pods[pod]["containers"]:
             os.execvp("nsenter", cluster.inside(pod, arguments[arguments.index("--") + 1 :]))
         case _:
