@@ -13,13 +13,18 @@ fn number(value: &Value) -> u64 {
 
 fn status(fields: &Value) -> v1::StatusResponse {
     let or_one = |name: &str| fields[name].as_u64().unwrap_or(1);
+    let quorum = fields["quorum"] != false;
+    let no_majority = v1::Doubt { reason: v1::Reason::NoMajority.into(), wait_ms: None };
+    let readiness = v1::Readiness { group: (!quorum).then_some(no_majority), ..<_>::default() };
+
     v1::StatusResponse {
         group: or_one("group"),
         view: or_one("view"),
         origin: or_one("origin"),
         position: number(&fields["position"]),
         stable: number(&fields["stable"]),
-        quorum: fields["quorum"] != false,
+        quorum,
+        readiness: Some(readiness),
         changing: fields["changing"] == true,
         provisional: fields["provisional"] == true,
         ..<_>::default()
