@@ -70,7 +70,7 @@ def write_addresses(repository: str, tag: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("repository", help="the web address of the repository")
-    parser.add_argument("tag", help="the tag of the release, such as v0.1.3")
+    parser.add_argument("tag", help="the tag of the release, such as v0.2.0")
     arguments = parser.parse_args()
     repository, tag = arguments.repository, arguments.tag
 

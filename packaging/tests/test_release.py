@@ -23,8 +23,9 @@ def sources(tmp_path: Path) -> Path:
     unused = shutil.ignore_patterns(".*", "target", "node_modules", "__pycache__", "released")
     copy = shutil.copytree(ROOT, tmp_path / "sources", symlinks=True, ignore=unused)
 
+    # A version that has just begun has no notes yet.
     changelog = copy / "CHANGELOG.md"
-    changelog.write_text(changelog.read_text().replace(": not released yet", ""))
+    changelog.write_text(changelog.read_text().replace(": not released yet", "\n\nA note."))
     return copy
 
 
