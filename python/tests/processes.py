@@ -17,6 +17,12 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(os.environ.get("PROGRAM", ROOT / "target/debug/roundelay")).resolve()
 
+#: Has a directory of samples for the commit of each release.
+SAMPLES = ROOT / "crates/cli/tests/released"
+#: The commits of all releases, and that of the last one.
+RELEASES = (SAMPLES / "commits.txt").read_text().split()
+RELEASE = RELEASES[-1]
+
 
 def skip(reason: str) -> None:
     """Skips the test, or fails in CI, which has to run all of them."""
@@ -55,6 +61,13 @@ def released_program(commit: str) -> Path:
     if not program.exists():
         skip(f"the program of commit {commit} is missing; `make before BEFORE={commit}` builds it")
     return program
+
+
+def unpack(commit: str, name: str, home: Path) -> Path:
+    """Unpacks a sample of a release into a new directory."""
+    home.mkdir()
+    run("tar", "-xzf", SAMPLES / commit / f"{name}.tar.gz", cwd=home)
+    return home
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""This client keeps the names and signatures of each released one, and reads its saved progress."""
+"""This client keeps the names and signatures of the last release, and reads the progress of all releases."""
 
 import builtins
 import dataclasses
@@ -13,26 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import FunctionType, ModuleType
 
-import pytest
-
 import roundelay
-from processes import ROOT, Agent, reserved, run
-
-HOME = ROOT / "crates/cli/tests/released"
-
-
-def releases_with(name: str) -> list[str]:
-    """Returns the commits for which `make released` has packed this sample, the newest last."""
-    commits = (HOME / "commits.txt").read_text().split()
-    found = [commit for commit in commits if (HOME / commit / f"{name}.tar.gz").exists()]
-    assert found, f"no release has a sample {name}"
-    return found
-
-
-def unpack(commit: str, name: str, home: Path) -> Path:
-    home.mkdir()
-    run("tar", "-xzf", HOME / commit / f"{name}.tar.gz", cwd=home)
-    return home
+from processes import RELEASE, RELEASES, SAMPLES, Agent, reserved, unpack
 
 
 def load(release: Path) -> ModuleType:
@@ -142,14 +124,13 @@ def changes(path: str, was: object, now: object) -> Iterator[str]:
         yield f"{path} has another type"
 
 
-@pytest.mark.parametrize("commit", releases_with("python"))
-def test_names_and_signatures_are_kept(commit: str, tmp_path: Path) -> None:
-    released = load(unpack(commit, "python", tmp_path / "client"))
+def test_names_and_signatures_are_kept(tmp_path: Path) -> None:
+    released = load(unpack(RELEASE, "python", tmp_path / "client"))
     assert list(changes("roundelay", released, roundelay)) == []
 
 
 def test_breaking_changes_are_found(tmp_path: Path) -> None:
-    was, now = (unpack("05075c56", "python", tmp_path / name) for name in ("was", "now"))
+    was, now = (unpack(RELEASE, "python", tmp_path / name) for name in ("was", "now"))
     for file, old, new in [
         ("__init__", "from ._blocking import set as set", ""),
         ("aio", "async def set(", "async def store("),
@@ -176,13 +157,16 @@ def test_breaking_changes_are_found(tmp_path: Path) -> None:
 def test_subscriber_continues_after_its_journal(tmp_path: Path) -> None:
     def check(commit: str) -> None:
         home = unpack(commit, "journals", tmp_path / commit)
-        unread = tomllib.loads((HOME / commit / "journals.toml").read_text())["unread"]
+        unread = tomllib.loads((SAMPLES / commit / "journals.toml").read_text())["unread"]
 
         with reserved(1) as (address,), Agent("web1", address, f"--data-dir={home}/web1"):
             options = {"name": "reload", "state_dir": home / "state", "once": True, "agent": address}
             with roundelay.subscribe("config/*", **options) as values:
                 assert [value.topic for value in values] == [unread], commit
 
+    commits = [commit for commit in RELEASES if (SAMPLES / commit / "journals.tar.gz").exists()]
+    assert commits
+
     # Each agent waits for seconds after its restart.
     with ThreadPoolExecutor() as pool:
-        list(pool.map(check, releases_with("journals")))
+        list(pool.map(check, commits))

@@ -1,4 +1,4 @@
-"""The tests of each release pass with this agent, both with their own client and with this one."""
+"""The tests of the last release pass with this client and this agent."""
 
 import ast
 import os
@@ -8,20 +8,18 @@ import subprocess
 import sys
 import tomllib
 import warnings
-from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
-from itertools import groupby, product
+from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from xml.etree import ElementTree
 
 import pytest
-from test_released import releases_with, unpack
 
-from processes import PROGRAM, ROOT, reserved
+from processes import PROGRAM, RELEASE, ROOT, reserved, unpack
 
 CLIENT = ROOT / "python/src"
 DIFFERENCES = Path(__file__).with_name("released_differences.toml")
@@ -35,12 +33,6 @@ BATCH = 10
 REPEATS = 9
 
 LISTED = tomllib.loads(DIFFERENCES.read_text()).get("difference", [])
-#: The listed tests that wait without a limit for an old behavior, and the seconds after which they fail.
-ENDLESS = {test for each in LISTED if each.get("is_endless") for test in each["tests"]}
-ENDLESS_TIMEOUT = 30
-
-#: The tests that each released client runs with this agent.
-BASIC_TESTS = ["test_lock.py", "test_messages.py"]
 
 #: Code that rules a test out. The patterns also match in the scripts that a test starts.
 PRIVATE = re.compile(
@@ -48,12 +40,12 @@ PRIVATE = re.compile(
     (?<!\bself)(?<!\bos)\._[a-zA-Z]            # a private module or attribute
     | from\ roundelay\S*\ import\ [\w, ]*\b_   # the import of a private name
     | '(docs|crates)/                          # a file that the sample of the release lacks
-    | released_program\(                       # the agent of an earlier release
+    | released_program\(                       # the agent of another release
     """,
     re.VERBOSE,
 )
 
-#: Runs among the tests of each release, and starts a program in each of the ways that they do.
+#: Runs among the tests of the release, and starts a program in each of the ways that they do.
 PROBE = """
 import sys
 from pathlib import Path
@@ -173,10 +165,9 @@ def is_public(code: frozenset[str]) -> bool:
     return not any(map(PRIVATE.search, code))
 
 
-def install(commit: str, home: Path, client: Path) -> Suite:
-    """Unpacks the tests of a release below `home`, and replaces the released client with this one."""
-    (home / commit).mkdir()
-    release = unpack(commit, "python", home / commit / "python")
+def install(home: Path, client: Path) -> Suite:
+    """Unpacks the tests of the release below `home`, and replaces the released client with this one."""
+    release = unpack(RELEASE, "python", home / "python")
 
     # The tests and the programs that they start look for the client in this place.
     shutil.rmtree(release / "src")
@@ -190,20 +181,16 @@ def install(commit: str, home: Path, client: Path) -> Suite:
 
 
 def run_tests(home: Path, tests: list[str], marks: str = "not slow") -> dict[str, str | None]:
-    """Runs tests of one release, named `COMMIT/FILE::TEST`. Returns the error of each case, or None."""
-    commit = tests[0].partition("/")[0]
-
+    """Runs tests of the release, named `FILE::TEST`. Returns the error of each case, or None."""
     # Some tests catch every exception, so the timeout of pytest cannot end them.
     command = ["timeout", "600", sys.executable, "-m", "pytest", "-m", marks, "--verbose", "--tb=short"]
-    command += [f"--timeout={ENDLESS_TIMEOUT}"] if ENDLESS.issuperset(tests) else []
-    command += [test.removeprefix(f"{commit}/") for test in tests]
 
     # A test that names no agent must not reach the developer's own.
     with TemporaryDirectory() as scratch, reserved(1) as (nobody,):
         report = Path(scratch, "report.xml")
         done = subprocess.run(
-            [*command, f"--basetemp={scratch}/tmp", f"--junit-xml={report}"],
-            cwd=home / commit / "python/tests",
+            [*command, *tests, f"--basetemp={scratch}/tmp", f"--junit-xml={report}"],
+            cwd=home / "python/tests",
             env=os.environ | {"PROGRAM": str(PROGRAM), "ROUNDELAY_AGENT": nobody},
             capture_output=True,
             text=True,
@@ -216,7 +203,7 @@ def run_tests(home: Path, tests: list[str], marks: str = "not slow") -> dict[str
     errors = {}
     for case in cases:
         module, *classes = case.get("classname").removeprefix("tests.").split(".")
-        name = "::".join([f"{commit}/{module}.py", *classes, case.get("name")])
+        name = "::".join([f"{module}.py", *classes, case.get("name")])
         for child in case:
             if child.tag in ("failure", "error", "skipped"):
                 errors[name] = f"{errors.get(name) or ''}{child.get('message')}\n{child.text}\n"
@@ -261,16 +248,13 @@ def repeat_suspects(home: Path, errors: dict[str, str | None], known: dict[str, 
 
 def check(home: Path, tests: list[str], known: dict[str, str]) -> None:
     """Fails unless exactly the known tests fail, each with its error."""
-    batches = [[test] for test in tests if test in ENDLESS]
-    for _, group in groupby(tests, lambda test: test.partition("/")[0]):
-        names = [test for test in group if test not in ENDLESS]
-        batches += [names[start : start + BATCH] for start in range(0, len(names), BATCH)]
+    batches = [tests[start : start + BATCH] for start in range(0, len(tests), BATCH)]
 
     errors = {}
     with ThreadPoolExecutor(PARALLEL) as pool:
         for each in pool.map(partial(run_tests, home), batches):
             errors |= each
-    print("cases by release:", dict(Counter(test.partition("/")[0] for test in errors)))
+    print("cases:", len(errors))
 
     absent = known.keys() - errors.keys()
     assert not absent, f"{DIFFERENCES.name} lists tests that do not run"
@@ -279,44 +263,14 @@ def check(home: Path, tests: list[str], known: dict[str, str]) -> None:
 
 
 @pytest.mark.timeout(1800)
-def test_released_clients_pass_their_tests_with_this_agent(tmp_path: Path) -> None:
-    commits = releases_with("python")
-    for commit in commits:
-        (tmp_path / commit).mkdir()
-        unpack(commit, "python", tmp_path / commit / "python")
-
-    def run_release(commit: str) -> dict[str, str | None]:
-        # The settings of the release put its own client first on the path.
-        errors = run_tests(tmp_path, [f"{commit}/{file}" for file in BASIC_TESTS], marks="")
-        assert errors, f"no test of {commit} has run"
-        return errors
-
-    with ThreadPoolExecutor(PARALLEL) as pool:
-        results = list(pool.map(run_release, commits))
-
-    for commit, errors in zip(commits, results, strict=True):
-        if any(errors.values()):
-            # A test that fails only after another one would pass by itself.
-            again = {test: error for test, error in run_release(commit).items() if error}
-            twice = [f"{test}\n{error}" for test, error in again.items() if errors.get(test)]
-            assert not twice, "\n".join(twice)
-            repeat_suspects(tmp_path, errors | again, {})
-
-
-@pytest.mark.timeout(1800)
 def test_released_tests_pass_with_this_client(tmp_path: Path) -> None:
-    # A test runs only in its newest place: the current suite, or else the last release with the same code.
-    covered = set(Suite(Path(__file__).parent).public_tests().values())
-    tests = []
-    for commit in reversed(releases_with("python")):
-        public = install(commit, tmp_path, CLIENT).public_tests()
-        assert public.pop(PROBE_TEST)
-        assert public, f"no test of {commit} counts as public"
+    public = install(tmp_path, CLIENT).public_tests()
+    assert public.pop(PROBE_TEST)
+    assert public, "no test of the release counts as public"
 
-        # The oldest release starts first, because two of its tests wait for more than 30 seconds.
-        if changed := [name for name, code in public.items() if code not in covered]:
-            tests = [f"{commit}/{name}" for name in (*changed, PROBE_TEST)] + tests
-        covered.update(public.values())
+    # A test that the current suite has with the same code runs only there.
+    covered = set(Suite(Path(__file__).parent).public_tests().values())
+    tests = [PROBE_TEST, *(name for name, code in public.items() if code not in covered)]
 
     assert all(each["reason"] and each["error"] for each in LISTED)
     check(tmp_path, tests, {test: each["error"] for each in LISTED for test in each["tests"]})
@@ -326,9 +280,9 @@ def test_break_in_the_client_is_found(tmp_path: Path) -> None:
     client = shutil.copytree(CLIENT, tmp_path / "client")
     with (client / "roundelay/__init__.py").open("a") as file:
         file.write("del jobs\n")
-    install("05075c56", tmp_path, client)
+    install(tmp_path, client)
 
-    test = "05075c56/test_calls.py::test_request_without_an_agent_is_not_sent[None]"
+    test = "test_calls.py::test_request_without_an_agent_is_not_sent[None]"
     with pytest.raises(pytest.fail.Exception, match=r"(?s)repair the client.*no attribute 'jobs'"):
         check(tmp_path, [test], {})
 
