@@ -1,16 +1,19 @@
 """A group of agents on loopback."""
 
+import importlib
 import os
+import sys
 from contextlib import suppress
-
-import roundelay
+from functools import cache, partial
+from pathlib import Path
+from types import ModuleType
 
 from .trial import Server, Trial
 
 
 class Agent(Server):
-    def grants_lock(self) -> bool:
-        with suppress(roundelay.Error), roundelay.lock(self.address, agent=self.address):
+    def grants_lock(self, client: ModuleType) -> bool:
+        with suppress(client.Error), client.lock(self.address, agent=self.address):
             return True
         return False
 
@@ -23,6 +26,8 @@ class Group:
         self._flags = ["--config", os.devnull, *flags]
         self._machines = ""
         self.agents: list[Agent] = []
+        #: The package `roundelay` that belongs to the program. Another version may refuse its agents.
+        self.client = _import_client(trial.setup.client)
 
         self.add(size)
         trial.env["ROUNDELAY_AGENT"] = self.agents[0].address
@@ -40,8 +45,26 @@ class Group:
             self.agents.append(Agent(address, trial.start(trial.setup.program, "agent", *flags)))
 
         for agent in self.agents[first:]:
-            agent.process.wait_until(agent.grants_lock)
+            agent.process.wait_until(partial(agent.grants_lock, self.client))
 
     def megabytes(self, field: str = "VmRSS") -> float:
         """Returns the memory of the largest agent."""
         return max(agent.megabytes(field) for agent in self.agents)
+
+
+@cache
+def _import_client(directory: Path) -> ModuleType:
+    """Imports the client in a directory, whichever other one this process has imported."""
+    others = _take_client_modules()
+    sys.path.insert(0, str(directory))
+    try:
+        return importlib.import_module("roundelay")
+    finally:
+        sys.path.remove(str(directory))
+        _take_client_modules()
+        sys.modules.update(others)
+
+
+def _take_client_modules() -> dict[str, ModuleType]:
+    names = [name for name in sys.modules if name.partition(".")[0] == "roundelay"]
+    return {name: sys.modules.pop(name) for name in names}

@@ -11,8 +11,6 @@ from pathlib import Path
 
 import grpc
 
-import roundelay
-
 from .agents import Agent, Group
 from .timing import command_ms, meter
 from .trial import Figures, Trial, verify
@@ -139,7 +137,7 @@ def subscribers(trial: Trial, count: int) -> Figures:
 
     def publish_each() -> None:
         for payload in payloads:
-            roundelay.publish("t", payload, agent=address)
+            group.client.publish("t", payload, agent=address)
             verify(all(payload in next(stream) for stream in streams), "a subscriber has missed a message")
 
     used, _ = meter(group.agents, publish_each)
@@ -151,12 +149,12 @@ def values(trial: Trial, count: int, size: int) -> Figures:
     written = {f"v/{number}": random.randbytes(size) for number in range(trial.count(count))}
 
     def has_all(agent: Agent) -> bool:
-        with suppress(roundelay.Unavailable):
-            return {it.topic: it.payload for it in roundelay.values(agent=agent.address)} == written
+        with suppress(group.client.Unavailable):
+            return {it.topic: it.payload for it in group.client.values(agent=agent.address)} == written
         return False
 
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(partial(roundelay.set, agent=group.agents[0].address), written, written.values()))
+        list(pool.map(partial(group.client.set, agent=group.agents[0].address), written, written.values()))
 
     # Reading the values takes memory, too, so it comes last.
     trial.pause(2)

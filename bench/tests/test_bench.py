@@ -18,7 +18,7 @@ from bench import catalog, commands, plot, rounds, starved, table
 from bench.results import Results
 from bench.servers import Roundelay
 from bench.trial import Draw, Failure, Figures, Server, Setup, Trial, installed
-from processes import PROGRAM, ROOT, require
+from processes import PROGRAM, RELEASE, ROOT, released_program, require, unpack
 
 PROBES = Path(os.environ.get("PROBES", ROOT / "target/debug/examples/probes")).resolve()
 SETUP = Setup(PROGRAM, ROOT / "python/src", PROBES, 1)
@@ -187,6 +187,16 @@ def test_frozen_child_in_another_process_group_ends_with_the_trial() -> None:
 
     assert select.select([exit_of_child], [], [], 60)[0]
     os.close(exit_of_child)
+
+
+def test_earlier_release_is_measured_with_its_own_client(tmp_path: Path) -> None:
+    client = unpack(RELEASE, "python", tmp_path / "python") / "src"
+
+    done = bench(tmp_path, "values-large", "--earlier", released_program(RELEASE), client)
+    assert done.returncode == 0, done.stderr
+    for row in catalog.ALL["values-large"].rows:
+        figure = rf"[\d.,]+ {row.unit}[^|]*"
+        assert re.search(rf"{re.escape(row.text)} \| {figure}\| {figure}\|", done.stdout)
 
 
 def test_failure_of_the_earlier_release_keeps_the_other_figures(tmp_path: Path) -> None:
