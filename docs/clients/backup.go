@@ -91,7 +91,6 @@ func (l *lease) read(ctx context.Context, request *LockRequest) error {
 		return err
 	}
 
-	isConfirmed := request.Resume == ""
 	for err == nil {
 		var event *LockEvent
 		event, err = events.Recv()
@@ -99,11 +98,7 @@ func (l *lease) read(ctx context.Context, request *LockRequest) error {
 		switch kind := event.GetKind().(type) {
 		case *LockEvent_Held:
 			l.hold = kind.Held.Hold
-			isConfirmed = true
 		case *LockEvent_Granted:
-			if !isConfirmed {
-				return errors.New("the agent cannot resume it")
-			}
 			l.granted.Store(kind.Granted)
 			l.renew(kind.Granted.DeadlineNs)
 		case *LockEvent_Renewed:

@@ -112,17 +112,12 @@ class Lease {
 
   /** Reads one call. It has no timeout, because its end would release the lock. */
   #read(request, onGrant) {
-    let isConfirmed = !request.resume;
     this.#call = this.#agent.lock(request);
 
     this.#call.on("data", ({ held, granted, renewed, lost }) => {
       if (lost) return this.#lose(lost.reason);
-      if (granted && !isConfirmed) return this.#lose("the agent cannot resume it");
+      if (held) this.#hold = held.hold ?? "";
 
-      if (held) {
-        this.#hold = held.hold ?? "";
-        isConfirmed = true;
-      }
       // The first grant counts, because that of a resumed call may have a lease of 0.
       this.#granted ??= granted;
       this.#ticket = granted?.ticket ?? this.#ticket;
