@@ -9,6 +9,7 @@ import grpc
 from google.protobuf.message_factory import GetMessageClass
 
 from roundelay import _api, _lock
+from roundelay._io import protocol
 
 
 class FakeAgent(grpc.GenericRpcHandler):
@@ -17,6 +18,8 @@ class FakeAgent(grpc.GenericRpcHandler):
     def __init__(self) -> None:
         self.methods: dict[str, Callable[..., object]] = {"Status": self.status}
         self.is_frozen = False
+        #: Each answer begins with these headers.
+        self.headers = {"roundelay-protocol": str(protocol.PROTOCOL), "roundelay-version": protocol.VERSION}
 
         self._server = grpc.server(ThreadPoolExecutor(16), [self])
         self.address = f"127.0.0.1:{self._server.add_insecure_port('127.0.0.1:0')}"
@@ -37,6 +40,10 @@ class FakeAgent(grpc.GenericRpcHandler):
         if name not in self.methods:
             return None
 
+        def answer(request: _api.Proto, context: grpc.ServicerContext) -> object:
+            context.send_initial_metadata(list(self.headers.items()))
+            return self.methods[name](request, context)
+
         method = _api._service.methods_by_name[name]
         request = GetMessageClass(method.input_type)
         response = GetMessageClass(method.output_type)
@@ -45,9 +52,17 @@ class FakeAgent(grpc.GenericRpcHandler):
             if method.server_streaming
             else grpc.unary_unary_rpc_method_handler
         )
-        return kind(
-            self.methods[name], request.FromString, lambda fields: response(**fields).SerializeToString()
-        )
+        return kind(answer, request.FromString, lambda fields: response(**fields).SerializeToString())
+
+
+def doubting(reason: str) -> dict[str, object]:
+    """Returns the part of a status in which the agent vouches neither for its group nor for its values."""
+    doubt = {"reason": f"REASON_{reason}"}
+    return {"readiness": {"group": doubt, "values": doubt}}
+
+
+#: The status of an agent that is in no group.
+OUTSIDE = {"view": 0} | doubting("OUTSIDE")
 
 
 def refuse(_request: _api.Proto, context: grpc.ServicerContext) -> None:

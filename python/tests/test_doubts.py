@@ -9,9 +9,9 @@ VALUE = {"topic": "config", "payload": b"on", "version": bytes(15) + b"\x01"}
 PLAIN = {"topic": "config", "payload": b"hello"}
 
 
-def read_flags(fake: FakeAgent, *rumors: dict[str, object], catch_up: int = 0) -> list[bool]:
-    last = {"cursor": b"\x01", "rumors": rumors, "catch_up": catch_up, "is_last": True}
-    fake.methods["Listen"] = lambda *_: iter([{"cursor": b"\x01", "catch_up": catch_up}, last])
+def read_flags(fake: FakeAgent, *rumors: dict[str, object]) -> list[bool]:
+    last = {"cursor": b"\x01", "rumors": rumors, "is_last": True}
+    fake.methods["Listen"] = lambda *_: iter([{"cursor": b"\x01"}, last])
 
     with roundelay.subscribe(once=True) as messages:
         return [message.may_be_old for message in messages]
@@ -19,14 +19,6 @@ def read_flags(fake: FakeAgent, *rumors: dict[str, object], catch_up: int = 0) -
 
 def test_value_may_be_old_if_the_agent_says_so(fake: FakeAgent) -> None:
     assert read_flags(fake, VALUE | {"may_be_old": True}, VALUE, PLAIN) == [True, False, False]
-
-
-def test_value_of_an_earlier_version_may_be_old_as_with_get(fake: FakeAgent) -> None:
-    assert read_flags(fake, VALUE, PLAIN, catch_up=2) == [True, False]
-
-    doubt = {"readiness": {"values": {"reason": "REASON_NO_MAJORITY"}}}
-    fake.methods["Status"] = lambda *call: fake.status(*call) | doubt
-    assert read_flags(fake, VALUE, PLAIN) == [True, False]
 
 
 @pytest.mark.parametrize("start", [{"since": 60}, {"last": 5}, {}], ids=["since", "last", "once"])

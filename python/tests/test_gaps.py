@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, disconnect, stay_open
+from fakes import OUTSIDE, FakeAgent, disconnect, stay_open
 from processes import wait_until
 from roundelay import _api, _calls, aio
 from roundelay._streams import history, link, order, watch
@@ -99,8 +99,7 @@ def test_once_passes_its_first_end_until_the_agent_has_forgotten_it(fake: FakeAg
             context.set_trailing_metadata([("roundelay-outcome", "refused")])
             context.abort(grpc.StatusCode.OUT_OF_RANGE, "the output is incomplete")
 
-        # The second call reaches an earlier version, which sends no end.
-        yield {"cursor": cursor_before(len(ends)), "end": b"first" if len(ends) == 1 else b""}
+        yield {"cursor": cursor_before(len(ends)), "end": b"first"}
         yield event_with(len(ends))
         disconnect(request, context)
 
@@ -123,7 +122,6 @@ def serve_order(fake: FakeAgent, after_restart: dict[str, int]) -> None:
             status.update(after_restart)
             disconnect(request, context)
 
-        context.send_initial_metadata([])
         for position in range(getattr(request, "from"), status["position"] + 1):
             yield {"message": {"position": position}}
         stay_open(context)
@@ -163,7 +161,7 @@ def test_ordered_once_fails_if_its_agent_stays_outside_its_group(
     fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(order, "RESTART_MAX", 0.3)
-    serve_order(fake, {"view": 0, "position": 0})
+    serve_order(fake, OUTSIDE | {"position": 0})
     with roundelay.deliveries(once=True) as messages:
         assert next(messages).position == 1
         with pytest.raises(roundelay.Unavailable, match="group"):
@@ -174,11 +172,12 @@ def test_ordered_once_waits_for_the_group_within_a_longer_timeout(
     fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(order, "RESTART_MAX", 0)
-    serve_order(fake, {"view": 0})
+    serve_order(fake, OUTSIDE)
     status = fake.methods["Status"]
     questions = count()
     # The restarted agent finds its group after some questions.
-    fake.methods["Status"] = lambda *call: status(*call) | ({"view": 1} if next(questions) > 8 else {})
+    joined = {"view": 1, "readiness": {}}
+    fake.methods["Status"] = lambda *call: status(*call) | (joined if next(questions) > 8 else {})
 
     with roundelay.deliveries(once=True, timeout=60) as messages:
         assert [message.position for message in messages] == [1, 2, 3]

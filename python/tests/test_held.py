@@ -200,14 +200,13 @@ def test_late_repetition_has_an_unknown_outcome(store: Store) -> None:
 
 @pytest.mark.usefixtures("_inherited")
 def test_inherited_lock_keeps_its_highest_deadline(store: Store, fake: FakeAgent) -> None:
-    roundelay.set("state", "at an earlier version")
     answers = iter([{}, store.deadline(1), store.deadline(2)])
     fake.methods["Deadline"] = lambda *_: next(answers, {})
     roundelay.set("state", "under an unknown lock")
 
     store.faults += [expire, disconnect]
     roundelay.set("state", "v1")
-    assert store.deadlines == [None, None, 1, 2, 2]
+    assert store.deadlines == [None, 1, 2, 2]
 
 
 @pytest.mark.usefixtures("_inherited")
@@ -299,6 +298,7 @@ def test_holder_waits_for_an_absent_agent(store: Store, fake: FakeAgent, call: C
     with roundelay.lock("a"):
         answers = iter([disconnect, disconnect])
         fake.methods["Status"] = lambda *call: next(answers, fake.status)(*call)
+        store.faults += [disconnect, disconnect]
         call("state")
 
 

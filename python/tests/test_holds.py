@@ -6,13 +6,12 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from pathlib import Path
 
 import grpc
 import pytest
 
 import roundelay
-from processes import PROGRAM, Agent, group, released_program, reserved, run, wait_until
+from processes import PROGRAM, Agent, group, run, wait_until
 from roundelay import _api, _calls, aio
 from roundelay._io import runners
 
@@ -186,22 +185,3 @@ def test_broken_hold_blocks_its_lock_until_it_is_released(other: str) -> None:
             assert lock.fence > hold.fence
 
     asyncio.run(main())
-
-
-@pytest.mark.older_release
-def test_released_agent_grants_only_ordinary_locks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = released_program("251e7268")
-    with (
-        reserved(1) as (address,),
-        Agent("old1", address, f"--data-dir={tmp_path}", program=program) as agent,
-    ):
-        monkeypatch.setenv("ROUNDELAY_AGENT", address)
-        for options in ({"ttl": LONG}, {"note": "backup"}):
-            with pytest.raises(roundelay.Refused, match=r"old1 .* upgrade"), roundelay.lock("a", **options):
-                pass
-        with pytest.raises(roundelay.Refused, match="without holds"):
-            roundelay.acquire("a", ttl=LONG)
-
-        with pytest.raises(roundelay.LockLost, match="connection"), roundelay.lock("a"):  # noqa: PT012
-            agent.kill()
-            time.sleep(600)

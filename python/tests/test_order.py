@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import roundelay
-from fakes import FakeAgent
+from fakes import OUTSIDE, FakeAgent
 from processes import Machine, wait_until
 from roundelay._streams import history, order, watch
 
@@ -222,7 +222,7 @@ def test_subscriber_waits_for_the_comparison_of_its_values(
     with roundelay.subscribe(name="app", once=True):
         assert "keeps 2 values" in caplog.text
 
-    views = iter([0] * 4)
-    fake.methods["Status"] = lambda *call: fake.status(*call) | {"view": next(views, 1)}
+    states = iter([OUTSIDE] * 4)
+    fake.methods["Status"] = lambda *call: fake.status(*call) | next(states, {})
     with roundelay.subscribe(name="app", once=True, timeout=60):
         assert "not in a group" not in caplog.text

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, disconnect, refuse, stay_open
+from fakes import OUTSIDE, FakeAgent, disconnect, refuse, stay_open
 from roundelay import _calls, _lock, _lock_call
 from roundelay._streams import link, order
 
@@ -168,7 +168,7 @@ def test_stream_waits_for_its_whole_timeout(
     fake: FakeAgent, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def searching(*call: object) -> object:
-        return fake.status(*call) | {"view": 0}
+        return fake.status(*call) | OUTSIDE
 
     def joined(*call: object) -> object:
         return fake.status(*call) | {"group": 1}

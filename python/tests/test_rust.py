@@ -9,6 +9,7 @@ import pytest
 from google.protobuf.message_factory import GetMessageClass
 
 import roundelay
+from fakes import doubting
 from processes import ROOT
 from roundelay import _api, aio
 from roundelay._streams import place
@@ -29,6 +30,11 @@ def transcripts(name: str) -> pytest.MarkDecorator:
 
 def proto(name: str, fields: dict[str, object]) -> _api.Proto:
     return GetMessageClass(_api._pool.FindMessageTypeByName(f"roundelay.client.v1.{name}"))(**fields)
+
+
+def status_with(changes: dict[str, object]) -> _api.Proto:
+    fields = STATUS | changes
+    return proto("StatusResponse", fields if fields["quorum"] else fields | doubting("NO_MAJORITY"))
 
 
 def delivery_in(step: dict[str, Any]) -> dict[str, object]:
@@ -52,7 +58,7 @@ def test_order(transcript: dict[str, Any]) -> None:
     for step in transcript["steps"]:
         match step:
             case {"status": status, "at_ms": now, "expect": verdict}:
-                assert reader.on_status(proto("StatusResponse", STATUS | status), now / 1e3) == verdict, step
+                assert reader.on_status(status_with(status), now / 1e3) == verdict, step
             case {"open": first}:
                 assert reader.open() == first
             case {"place": expected}:

@@ -5,16 +5,14 @@ from collections.abc import Iterator
 import pytest
 
 import roundelay
-from fakes import FakeAgent
+from fakes import FakeAgent, doubting
 
-STRAY = {"reason": "REASON_STRAY"}
 WARNING = "is in a group of its own"
 
 
-@pytest.fixture(params=[{"readiness": {"group": STRAY, "values": STRAY}}, {"joins_other": {"name": "web1"}}])
-def stray(fake: FakeAgent, request: pytest.FixtureRequest) -> FakeAgent:
-    """Reports its state like the current version, or like version 0.1.2."""
-    fake.methods["Status"] = lambda *call: fake.status(*call) | request.param
+@pytest.fixture
+def stray(fake: FakeAgent) -> FakeAgent:
+    fake.methods["Status"] = lambda *call: fake.status(*call) | doubting("STRAY")
     return fake
 
 
@@ -38,7 +36,7 @@ def test_stray_does_not_deny_a_job(stray: FakeAgent) -> None:
 
 
 def test_stray_does_not_deny_a_value(stray: FakeAgent) -> None:
-    stray.methods["Values"] = lambda *_: {}
+    stray.methods["Values"] = lambda *_: {"doubt": {"reason": "REASON_STRAY"}}
     with pytest.raises(roundelay.Unavailable, match=WARNING):
         roundelay.get("config", timeout=1)
 

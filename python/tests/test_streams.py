@@ -9,14 +9,12 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from itertools import islice
-from pathlib import Path
 from types import FrameType
 
 import pytest
 
 import roundelay
-from fakes import FakeAgent
-from processes import Agent, Machine, released_program, reserved, wait_until
+from processes import Machine, wait_until
 from roundelay import aio
 from roundelay._io import runners
 from roundelay._streams import inbox, link
@@ -239,36 +237,3 @@ def test_dropped_stream_ends_its_threads() -> None:
 
     del messages
     wait_until(lambda: not any(thread.is_alive() for thread in started))
-
-
-def test_stream_without_a_cursor_ends_with_its_call(fake: FakeAgent) -> None:
-    fake.methods["Subscribe"] = lambda *_: iter([{"topic": "login"}, {"topic": "log/web"}])
-
-    with roundelay.subscribe("log/*") as rumors:
-        assert next(rumors).topic == "log/web"
-        with pytest.raises(roundelay.NoAgent):
-            next(rumors)
-
-
-@pytest.mark.older_release
-def test_first_release_serves_streams_without_a_cursor(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    program = released_program("5321107")
-    with (
-        reserved(1) as (address,),
-        Agent("old1", address, f"--data-dir={tmp_path}", program=program) as agent,
-    ):
-        monkeypatch.setenv("ROUNDELAY_AGENT", address)
-        with pytest.raises(roundelay.Refused, match="too old"):
-            roundelay.subscribe("log/*", name="reader")
-
-        with roundelay.subscribe("log/*") as rumors, roundelay.deliveries() as messages:
-            roundelay.publish("login", "no")
-            roundelay.publish("log/web", "yes")
-            roundelay.send("yes")
-            assert texts(rumors, 1) == texts(messages, 1) == ["yes"]
-
-            agent.kill()
-            with pytest.raises(roundelay.NoAgent):
-                rumors.get(timeout=20)

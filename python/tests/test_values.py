@@ -3,13 +3,12 @@
 import asyncio
 import signal
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 import roundelay
-from processes import PROGRAM, Agent, Machine, group, released_program, reserved, run, wait_until
+from processes import PROGRAM, Machine, group, run, wait_until
 from roundelay import aio
 
 
@@ -85,23 +84,6 @@ def test_command_continues_a_subscription_to_several_topics(local: Machine, topi
 
     roundelay.publish(f"{topic}/a2", "a2")
     assert run(PROGRAM, "subscribe", *reversed(topics), "--as=both", "--once", "--raw") == "a2"
-
-
-@pytest.mark.older_release
-def test_released_agent_refuses_what_it_would_ignore(stack: ExitStack) -> None:
-    (address,) = stack.enter_context(reserved(1))
-    stack.enter_context(Agent("old", address, program=released_program("251e7268")))
-
-    calls = [
-        lambda: roundelay.get("config", agent=address),
-        lambda: roundelay.publish("config", "v1", retain=True, agent=address),
-        lambda: roundelay.send("pay", id="order 17", agent=address),
-        lambda: next(roundelay.subscribe(["a", "b"], agent=address)),
-        lambda: next(roundelay.subscribe("a", once=True, agent=address)),
-    ]
-    for call in calls:
-        with pytest.raises(roundelay.Refused, match="upgrade it"):
-            call()
 
 
 def test_lock_carries_values_to_other_threads() -> None:

@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent
+from fakes import FakeAgent, doubting
 from processes import PROGRAM, wait_until
 from roundelay import _api, _calls, _waits
 from roundelay._io import runners
@@ -205,7 +205,7 @@ def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCapt
         wait_until(lambda: "waiting for the lock a" in caplog.text)
         yield {"lost": {"reason": "enough"}}
 
-    stopped = {"quorum": False, "majority": {"needs": "web1 or web3"}}
+    stopped = doubting("NO_MAJORITY") | {"quorum": False, "majority": {"needs": "web1 or web3"}}
     fake.methods["Status"] = lambda *call: fake.status(*call) | stopped
     fake.methods["Send"] = lambda *_: wait_until(lambda: "the message is waiting" in caplog.text) or {}
     fake.methods["Lock"] = lock

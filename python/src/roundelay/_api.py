@@ -20,7 +20,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from ._arguments import check_texts
 from ._errors import Error, JobWithheld, LockBusy, NoAgent, NotSent, OutcomeUnknown, Refused, Unavailable
-from ._io.call import Call, CallError, Code
+from ._io.call import Call, CallError, Code, WrongProtocol
 from ._io.connection import Connection
 
 #: A message of client.proto.
@@ -38,6 +38,10 @@ _service = _pool.FindServiceByName("roundelay.client.v1.Agent")
 
 class Unanswered(OutcomeUnknown):
     """The time of a call has ended after its request had left."""
+
+
+class Mismatch(Refused):
+    """The agent has another protocol. It cannot tell what has become of an earlier attempt."""
 
 
 def address_of(agent: Address | None) -> str:
@@ -107,6 +111,8 @@ def is_refusal(failed: CallError) -> bool:
 def explain(failed: CallError, address: str) -> Error:
     outcome = _outcome(failed)
     is_late = failed.code == Code.DEADLINE_EXCEEDED
+    if isinstance(failed, WrongProtocol):
+        return Mismatch(failed.details)
     if outcome == "refused" and failed.code == Code.UNAVAILABLE:
         return Unavailable(failed.details)
     if reason := failed.metadata.get("roundelay-job"):
@@ -116,7 +122,7 @@ def explain(failed: CallError, address: str) -> Error:
     if outcome is not None:
         return OutcomeUnknown(failed.details)
     if failed.code == Code.UNIMPLEMENTED:
-        return Refused(f"the agent at {address} runs a version without this call; upgrade it")
+        return Refused(f"the server at {address} does not know this call; check ROUNDELAY_AGENT")
     if is_late and failed.may_have_arrived:
         return Unanswered(too_late(f"`roundelay doctor` checks the agent at {address} and its group"))
     if is_late:

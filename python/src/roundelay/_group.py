@@ -50,12 +50,10 @@ def history(name: str, timeout: float | None, agent: _api.Address | None) -> Ste
     check_texts(job=name)
     answer, may_be_old = yield from _read("Jobs", doubt_of, timeout, agent, name=name)
     _require_jobs(answer, may_be_old)
-    job = next((job for job in answer.jobs if name == (job.name or job.lock)), None)
+    job = next((job for job in answer.jobs if job.name == name), None)
 
     if job is None:
         raise Refused(f"there is no job {name}; jobs() lists them")
-    if not job.name:
-        raise Refused("the agent or its member runs a version without the history of jobs; upgrade it")
     return [to_run(run, may_be_old) for run in job.history]
 
 

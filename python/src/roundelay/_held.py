@@ -133,7 +133,7 @@ class Expiry:
         except Unavailable:
             raise
         except Refused:
-            # An agent without this call also ignores the deadline of a write.
+            # The environment may name a lock that cannot exist.
             return 0
 
         # The agent answers with 0 once the lock has ended.

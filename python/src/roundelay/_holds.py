@@ -10,16 +10,13 @@ from functools import partial
 from . import _api, _calls, _held
 from ._arguments import check_texts
 from ._calls import Deadline
-from ._errors import LockBroken, NotHeld, OutcomeUnknown, Refused
+from ._errors import LockBroken, NotHeld, OutcomeUnknown
 from ._io.call import CallError, Code
 from ._io.steps import Steps
 from ._request import LockOptions, LockRequest, answer_timeout
-from ._retry import Failure, Final, Policy, Retry
+from ._retry import Failure, Policy, Retry
 from ._session import Caller
 from ._waits import Awaited, Wait
-
-#: The versions of agents that would take a repeated request for a new one.
-WITHOUT_ATTEMPTS = ("0.1.0", "0.1.1", "0.1.2")
 
 #: The agent releases the hold of an earlier attempt.
 ACQUIRING = Policy(at_first=Failure.UNKNOWN, later=Failure.ANY)
@@ -66,9 +63,7 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
     retry = Retry(ACQUIRING, request.deadline, Wait(address, Awaited.CHANGE))
 
     def attempt() -> Steps[_api.Proto]:
-        status = yield from _calls.probe(address, answer_timeout(retry))
-        if retry.doubt and status.version in WITHOUT_ATTEMPTS:
-            raise Final(retry.doubt)
+        yield from _calls.probe(address, answer_timeout(retry))
 
         limit = request.deadline.with_margin()
         granted = yield from retry.ask("Detach", request.fields(), limit, _explained, advice)
@@ -145,10 +140,6 @@ def _explained(address: str) -> Iterator[None]:
                     raise NotHeld(failed.details) from None
                 case Code.ABORTED:
                     raise LockBroken(failed.details) from None
-                case Code.UNIMPLEMENTED:
-                    raise Refused(
-                        f"the agent at {address} runs a version without holds; upgrade it"
-                    ) from None
             raise
 
 

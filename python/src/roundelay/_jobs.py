@@ -73,7 +73,7 @@ class NotDue(Refused):
 
 def to_job(job: Proto, may_be_old: bool) -> Job:
     return Job(
-        name=job.name or job.lock,
+        name=job.name,
         last=run_in(job, "last", may_be_old),
         success=run_in(job, "success", may_be_old),
         running=job.running,

@@ -34,7 +34,7 @@ class Lock:
     previous: Run | None
     """For a job, the run before this one. Without an exit code, it may have left its work half done."""
     scheduled: datetime | None
-    """For a job, the time that this run counts for. None with `now` if no run was due, and before 0.1.3."""
+    """For a job, the time that this run counts for. None with `now` if no run was due."""
     attempt: int | None
     """The number of this run among those for `scheduled`, from 1."""
 

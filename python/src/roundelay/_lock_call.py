@@ -98,7 +98,7 @@ class LockCall(Notifier):
         return bool(self._hold) and not self._is_over
 
     def report_stop(self, lock: Lock) -> None:
-        """Ignores the answer. An agent without this call leaves the lock to expire, at worst."""
+        """Ignores the answer. If the call fails, the lock expires, at worst."""
         lock._is_stop_due = False
         _api.start(self._connection, "ReportStopping", {"ticket": lock._ticket})
 
@@ -192,19 +192,12 @@ class LockCall(Notifier):
             )
         _checked[self._connection] = asked
 
-        # An older agent would ignore these options.
-        if needs_holds and not status.HasField("holds"):
-            raise Refused(
-                f"the agent {status.node} at {self._address} runs version {status.version}, which has no "
-                "holds; upgrade it to use ttl, note or grace"
-            )
-
     def _follow_calls(self) -> Steps[str]:
         """Reads the events of the first call and of those that resume it. Returns why the lock is lost."""
         is_resumed = False
         while True:
             try:
-                if (loss := (yield from self._follow(is_resumed))) is not None:
+                if (loss := (yield from self._follow())) is not None:
                     return loss
             except CallError as failed:
                 if not self.granted:
@@ -230,9 +223,8 @@ class LockCall(Notifier):
         request = self._request.fields() | {"resume": self._hold, "wait_ms": None}
         self._events = _api.start(self._connection, "Lock", request)
 
-    def _follow(self, is_resumed: bool) -> Steps[str | None]:
+    def _follow(self) -> Steps[str | None]:
         """Reads the events of one call. Returns why the lock is lost, or None if the call has just ended."""
-        is_confirmed = not is_resumed
         while (event := (yield from self._events.next())) is not None:
             match event.WhichOneof("kind"):
                 case "waiting":
@@ -240,17 +232,9 @@ class LockCall(Notifier):
                     self.is_delayed = event.waiting.within_ms > 0
                 case "held":
                     self._hold = event.held.hold
-                    is_confirmed = True
-                case "granted" if not is_confirmed:
-                    # Such an agent ignores `resume`, so another client may have had the lock in between.
-                    return "the agent has returned with a version that cannot store locks"
                 case "granted" if self._lock:
                     self._lock._deadline = event.granted.deadline_ns / 1e9
                     self._lock._ticket = event.granted.ticket
-                case "granted" if self._options.is_job and self._due is None:
-                    return "the agent or its member runs a version without jobs; upgrade it"
-                case "granted" if self._options.grace and not event.granted.grace_ms:
-                    return "the member of the agent runs a version without grace; upgrade it"
                 case "granted":
                     self._lock = Lock(self._name, event.granted, self._due)
                 case "due":

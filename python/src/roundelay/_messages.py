@@ -32,7 +32,7 @@ class Rumor(_Content):
     missed: int
     """At most this many rumors are missing before this one. They are no longer stored."""
     time: datetime | None = field(default=None, compare=False, repr=False)
-    """When it was published, on the clock of its origin. Agents up to version 0.1.1 do not report this."""
+    """When it was published, on the clock of its origin."""
     retained: bool = field(default=False, compare=False, repr=False)
     """Whether it is the value of its topic. Its `sequence` may then be 0."""
     removed: bool = field(default=False, compare=False, repr=False)

@@ -18,9 +18,6 @@ class Question:
         self.address = _api.address_of(agent)
         self.deadline = Deadline(timeout)
 
-    def probe(self) -> Steps[_api.Proto]:
-        return _calls.probe(self.address, self.deadline.after_loss().limit())
-
     def ask(self, method: str, fields: Mapping[str, object] | None = None) -> Steps[_api.Proto]:
         """Makes one call of an attempt."""
         with _calls.harmless(self.address):

@@ -114,13 +114,10 @@ class LockRequest:
         if options.now:
             return {"now": True, "called_ms": self._called_ms, "name": options.job}
 
-        # Earlier versions have to refuse a call with fields that they would ignore.
-        period = "every_ms" if options.job or options.attempts else "period_ms"
-        schedule = "limited_schedule" if options.max_delay else "schedule"
         return {
-            period: _to_ms(options.every),
+            "every_ms": _to_ms(options.every),
             "called_ms": self._called_ms,
-            schedule: options.schedule,
+            "schedule": options.schedule,
             "max_delay_ms": _to_ms(options.max_delay),
             "timezone": options.timezone,
             "name": options.job,

@@ -78,6 +78,10 @@ class Retry:
                 return (yield from attempt())
             except Final as final:
                 raise final.error from final.__cause__
+            except _api.Mismatch as error:
+                if self.doubt:
+                    raise OutcomeUnknown(f"an earlier attempt may have taken effect; {error}") from None
+                raise
             except (OutcomeUnknown, Unavailable) as error:
                 end = self._note_failure(error)
                 if not end.allows_retry():

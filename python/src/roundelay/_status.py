@@ -38,17 +38,7 @@ def doubt_in(message: Proto, field: str) -> Doubt | None:
 
 def doubt_of(status: Proto, subject: str = "group") -> Doubt | None:
     """Returns the doubt about a field of `Readiness`."""
-    if status.HasField("readiness"):
-        return doubt_in(status.readiness, subject)
-
-    # Up to version 0.1.2, other fields have to tell.
-    if status.HasField("joins_other"):
-        return Doubt.STRAY
-    if status.view == 0 or (status.observer and not status.through):
-        return Doubt.OUTSIDE
-    if status.provisional:
-        return Doubt.PROVISIONAL
-    return None if status.quorum else Doubt.NO_MAJORITY
+    return doubt_in(status.readiness, subject)
 
 
 def is_searching(status: Proto) -> bool:

@@ -5,13 +5,13 @@ from dataclasses import replace
 from . import _api, _calls
 from ._arguments import check_texts
 from ._calls import Deadline
-from ._errors import Refused, Unavailable
+from ._errors import Unavailable
 from ._held import Exchange, is_under_lock
 from ._io.runners import warn
 from ._io.steps import Steps
 from ._messages import Rumor, to_rumor
 from ._question import Question
-from ._status import CatchUp, Doubt, doubt_in, doubt_of
+from ._status import CatchUp, Doubt, doubt_in
 
 
 def get(topic: str, timeout: float | None, agent: _api.Address | None) -> Steps[Rumor | None]:
@@ -42,10 +42,6 @@ def read(
         return answer
 
     def attempt() -> Steps[list[Rumor]]:
-        status = yield from question.probe()
-        if not status.HasField("features"):
-            raise Refused(f"{status.node} runs a version without values; upgrade it")
-
         answer = yield from page("")
         while _is_awaited(answer.catch_up, patience) or answer.doubt.HasField("wait_ms"):
             if catching_up.left() == 0:
@@ -53,16 +49,12 @@ def read(
             yield _calls.RETRY
             answer = yield from page("")
         doubt = doubt_in(answer, "doubt") if answer.catch_up == CatchUp.COMPLETE else Doubt.BEHIND
-        is_exchanged = answer.is_exchanged
 
         values = [to_rumor(value.message) for value in answer.values]
         while answer.more:
             answer = yield from page(values[-1].topic)
             values += [to_rumor(value.message) for value in answer.values]
 
-        # Earlier versions have a part of the doubt only in their status.
-        if not (doubt or is_exchanged):
-            doubt = doubt_of((yield from question.ask("Status")), "values")
         if doubt and not values:
             raise Unavailable(f"the agent at {address} {doubt}")
         if doubt:

@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias
 from . import _advice, _api, _calls, _lock
 from ._arguments import check_count, check_texts
 from ._calls import Deadline
-from ._errors import Error, LockLost, NotSent, OutcomeUnknown, Refused, TooFewNodes, Unavailable
+from ._errors import Error, LockLost, NotSent, OutcomeUnknown, TooFewNodes, Unavailable
 from ._held import Exchange, Expiry, is_under_lock
 from ._io.call import CallError, Code
 from ._io.steps import Steps
@@ -161,11 +161,7 @@ class _Write:
             status = yield from self._recent_status()
             yield from ticket.until(ticket.is_admitted, self._retry.limit())
 
-        has_ids = status.HasField("features")
-        if not has_ids and (self._is_named or self._method == "Retain"):
-            raise Refused(f"{status.node} runs a version without message ids and values; upgrade it")
-
-        is_recognizable = has_ids and (self._method != "Send" or status.features.send_ids)
+        is_recognizable = self._method != "Send" or status.features.send_ids
         self._attempt = (
             {"count": 1, "group": status.group, "after": status.position} if is_recognizable else None
         )
@@ -176,11 +172,9 @@ class _Write:
     def _repeat(self, doubt: OutcomeUnknown) -> Steps[_api.Proto]:
         """Sends a message again, which the agent recognizes if an earlier attempt has taken effect."""
         try:
-            status = yield from _calls.probe(self._address, self._retry.limit())
-            if not status.HasField("features"):
-                raise Final(doubt)
+            yield from _calls.probe(self._address, self._retry.limit())
             return (yield from self._ask({"repetition": self._attempt}))
-        except (OutcomeUnknown, Unavailable):
+        except (OutcomeUnknown, Unavailable, _api.Mismatch):
             raise
         except Error as error:
             # Only this attempt was refused.
@@ -193,8 +187,7 @@ class _Write:
             return known[1]
 
         status = yield from _calls.probe(self._address, self._retry.limit())
-        if status.HasField("features"):
-            _statuses[self._address] = (now, status)
+        _statuses[self._address] = (now, status)
         return status
 
     def _ask(self, details: Fields) -> Steps[_api.Proto]:
@@ -232,7 +225,7 @@ class _Write:
         is_ordered = self._method == "Send"
         receipt = Receipt(answer.position if is_ordered else answer.sequence)
 
-        # Version 0.1.2 does not report the repetition of an ordered message.
+        # A position from before the first attempt shows a repetition even if that attempt was interrupted.
         is_earlier = is_ordered and answer.position <= self._position
         receipt.repeated = self._is_named and (is_earlier or (is_first and answer.is_repetition))
         if is_ordered:
@@ -296,9 +289,7 @@ class _Change(_Write):
                 deadline_ns = renewed_ns
             else:
                 self._exchange.note(answer)
-                # Version 0.1.4 names no exchange, and knows no deadlines.
-                if answer.exchanged_by:
-                    self._is_confirmed_late = yield from self._has_expired(deadline_ns)
+                self._is_confirmed_late = yield from self._has_expired(deadline_ns)
                 return answer
 
     def _has_expired(self, deadline_ns: int) -> Steps[bool]:

@@ -13,6 +13,7 @@ from urllib.parse import unquote
 from google.protobuf.message import DecodeError
 from h2.exceptions import ProtocolError
 
+from .protocol import PATH_PREFIX, PROTOCOL, PROTOCOL_KEY
 from .steps import Notifier, Steps, end_of
 
 if TYPE_CHECKING:
@@ -29,6 +30,7 @@ _HEADERS = {
     ":authority": "localhost",
     "content-type": "application/grpc",
     "te": "trailers",
+    PROTOCOL_KEY: str(PROTOCOL),
 }
 
 
@@ -39,6 +41,7 @@ class Code(IntEnum):
     UNKNOWN = 2
     DEADLINE_EXCEEDED = 4
     NOT_FOUND = 5
+    FAILED_PRECONDITION = 9
     ABORTED = 10
     OUT_OF_RANGE = 11
     UNIMPLEMENTED = 12
@@ -58,6 +61,13 @@ class CallError(Exception):
     is_turned_away: bool = False
 
 
+class WrongProtocol(CallError):
+    """The agent has another protocol, so it has refused the call."""
+
+    def __init__(self, details: str) -> None:
+        super().__init__(Code.FAILED_PRECONDITION, details, {"roundelay-outcome": "refused"})
+
+
 class Call(Notifier):
     def __init__(
         self,
@@ -69,7 +79,7 @@ class Call(Notifier):
     ) -> None:
         super().__init__()
         self.connection = connection
-        self._path = path
+        self._path = PATH_PREFIX + path
         self._decode = decode
         self._end = end_of(timeout)
 

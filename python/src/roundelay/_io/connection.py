@@ -10,8 +10,9 @@ from h2.errors import ErrorCodes
 from h2.exceptions import ProtocolError, StreamClosedError
 
 from . import sockets
-from .call import Call, CallError, Code, error_in
+from .call import Call, CallError, Code, WrongProtocol, error_in
 from .http2 import Http2, muted
+from .protocol import mismatch_in
 
 #: The most bytes per read or write.
 CHUNK = 64 << 10
@@ -214,7 +215,11 @@ class Connection:
                 self.acknowledge(call)
             case events.DataReceived():
                 self._http2.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
-            case events.ResponseReceived() | events.TrailersReceived() if call:
+            case events.ResponseReceived() if call:
+                call.on_headers(event.headers)
+                if mismatch := mismatch_in(call.headers or {}):
+                    self.end(call, WrongProtocol(f"cannot use {self.address}: {mismatch}"))
+            case events.TrailersReceived() if call:
                 call.on_headers(event.headers)
             case events.StreamEnded() if call:
                 self.end(call, error_in(call.headers or {}))

@@ -26,7 +26,7 @@ class Group:
     epoch: int
     """The number of recoveries without a quorum."""
     origin: int | None
-    """The first group in its history. Version 0.1.2 neither writes nor reads this."""
+    """The first group in its history. The places of version 0.1.2 lack it."""
 
     def continues(self, before: "Group") -> bool:
         """Whether this group continues the positions of the other one, as after a recovery."""
@@ -155,7 +155,7 @@ class Reader:
 
         group = Group(status.group, status.view // EPOCH_VIEWS, status.origin or None)
         if self.group and group.continues(self.group):
-            # An agent of an earlier version does not report the origin.
+            # The agent may not know the origin.
             group = replace(group, origin=group.origin or self.group.origin)
         elif self.group and self.was_reached:
             self.restart()

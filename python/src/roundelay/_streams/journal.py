@@ -14,7 +14,7 @@ from pathlib import Path
 from .cursor import Cursor
 from .ledger import Ledger
 
-#: A place up to this size is always replaced, because earlier versions do not read a journal.
+#: A place up to this size is always replaced as a whole.
 SMALL_BYTES = 8 << 10
 
 
@@ -23,7 +23,7 @@ class Journal:
 
     def __init__(self, path: Path, place: bytes) -> None:
         self._path = path
-        #: Each line has this checksum: an earlier version may replace the place and leave the journal.
+        #: Each line has this checksum: after a crash, a new place may have the journal of the previous one.
         self._base = zlib.crc32(place)
         self._room = len(place) if len(place) > SMALL_BYTES else 0
         self._is_torn = False

@@ -47,6 +47,6 @@ class Ledger:
             self._versions[key] = version
 
     def complete(self, short: bytes) -> bytes:
-        """Returns a cursor that every version of the agent accepts."""
+        """Adds the values to a short cursor."""
         # A stream may be closed while another thread reads from it. The copies are atomic.
         return with_values(short, self._versions.copy(), self._topics.copy().values())

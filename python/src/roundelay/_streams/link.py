@@ -19,8 +19,6 @@ class Link:
     def __init__(self, address: str, is_named: bool, is_awaited: Condition) -> None:
         """While `is_awaited` holds, the stream waits for its agent without a limit of its own."""
         self.address = address
-        #: Whether the next error ends the stream.
-        self.is_final = False
         self.is_stopped = False
         #: Why the agent is away, until it is back.
         self.outage: Error | None = None
@@ -103,7 +101,7 @@ class Link:
 
         if is_new and self._was_connected:
             self._give_up_at = time.monotonic() + self._patience
-        if self.is_final or (time.monotonic() >= self._give_up_at and not self._is_awaited()):
+        if time.monotonic() >= self._give_up_at and not self._is_awaited():
             raise error from None
 
         if is_new:

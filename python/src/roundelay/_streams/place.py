@@ -46,7 +46,7 @@ def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming
         raise ValueError(f"a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters")
 
     directory = Path(state_dir or _default_dir())
-    # An earlier version may have created a directory of that name.
+    # A directory of that name may already have places.
     if str(directory).startswith("~") and not Path(directory.parts[0]).exists():
         raise Refused(f"{directory} begins with a ~ that no shell has expanded; write the full path")
     return Naming(name, directory.absolute())
@@ -84,7 +84,7 @@ class Place:
             raise
 
     def save(self, position: Position, is_last: bool) -> None:
-        """Saves a position durably. The last one leaves no journal, so that earlier versions can continue."""
+        """Saves a position durably. The last one leaves no journal."""
         if isinstance(position, OrderPosition):
             self._replace(position)
             return

@@ -2,13 +2,12 @@
 
 import logging
 import math
-import re
 from collections.abc import Iterable
 
 from .. import _api
 from .._arguments import SECONDS_MAX, check_seconds
 from .._calls import RETRY, Deadline
-from .._errors import NoAgent, Refused, Unavailable
+from .._errors import Unavailable
 from .._io.call import CallError, Code
 from .._io.steps import Steps
 from .._messages import Rumor, to_rumor
@@ -19,7 +18,7 @@ from .ledger import Ledger, change_of
 from .link import Link
 from .place import Stored
 
-#: The most messages in one event. Version 0.1.2 lists all values in the cursor of each.
+#: The most messages in one event.
 BATCH = 4096
 
 REVERTED = (
@@ -30,6 +29,7 @@ KEPT = (
     "the subscriber keeps %d values that its agent lacks: the agent may only have forgotten them, or "
     "version 0.1.2 has saved them without their topics; compare them with values()"
 )
+MISSING = "up to %d messages are missing: published by %s on this or another topic, and no longer stored"
 INCOMPLETE = "messages of this period may be missing: the agent no longer stores all of them"
 
 _log = logging.getLogger("roundelay")
@@ -90,7 +90,7 @@ class Rumors:
         #: The short cursor and the values that have arrived. The next call continues after them.
         self._cursor: bytes | None = None
         self._received = Ledger()
-        #: The end for `once`, as the first call has fixed it. Up to version 0.1.5, the agent sends none.
+        #: The end for `once`, as the first call has fixed it.
         self._end = b""
 
         self._wants_earlier = bool(self._start) or once
@@ -110,7 +110,6 @@ class Rumors:
             self._wants_earlier = True
 
     def read(self, link: Link, inbox: Inbox[Rumor]) -> Steps[None]:
-        yield from self._check_features(link)
         if self._once:
             yield from self._await_group(link)
 
@@ -131,12 +130,9 @@ class Rumors:
         except CallError as failed:
             if failed.code == Code.OUT_OF_RANGE and _api.is_refusal(failed):
                 raise Unavailable(failed.details) from None
-            if failed.code != Code.UNIMPLEMENTED:
-                raise
-            return (yield from self._read_without_cursor(link, inbox))
+            raise
 
         is_group_checked = self._once
-        doubt = None
         while True:
             self._check_catch_up(event, link)
             is_checked = self._once and event.catch_up == CatchUp.COMPLETE and event is first
@@ -150,14 +146,14 @@ class Rumors:
             if event.is_incomplete:
                 _log.warning(INCOMPLETE)
             for gap in event.gaps:
-                self._note_gap(gap.count, f"published by {gap.origin} on this or another topic")
+                self._note_gap(gap)
 
-            yield from self._pass_on(event, inbox, bool(doubt) or event.catch_up != CatchUp.COMPLETE)
+            yield from self._pass_on(event, inbox)
             if event is first:
                 link.confirm()
                 inbox.begin()
             if event.is_last:
-                return None
+                return
             event = yield from link.next(events)
 
     def _await_group(self, link: Link) -> Steps[None]:
@@ -171,7 +167,7 @@ class Rumors:
             return doubt not in (None, Doubt.NO_MAJORITY, Doubt.STRAY)
         return doubt is Doubt.BEHIND
 
-    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor], has_doubt: bool) -> Steps[None]:
+    def _pass_on(self, event: _api.Proto, inbox: Inbox[Rumor]) -> Steps[None]:
         cursor = Cursor(event.cursor)
         self._cursor = cursor.short()
         self._end = self._end or event.end
@@ -179,8 +175,6 @@ class Rumors:
         for rumor in event.rumors:
             if rumor.version:
                 self._received.finish(*change_of(rumor))
-                # Up to version 0.1.4, the agent does not mark its values.
-                rumor.may_be_old |= has_doubt
 
         if reverted := [rumor.topic for rumor in event.rumors if rumor.reverted]:
             _log.warning(REVERTED, len(reverted), reverted[0])
@@ -193,13 +187,6 @@ class Rumors:
         # so that the agent reports it to the next run again.
         if event.rumors or not self._missed:
             yield from inbox.add([self._convert(rumor) for rumor in event.rumors], *positions)
-
-    def _check_features(self, link: Link) -> Steps[None]:
-        """An earlier version would take a list for all topics, and never end."""
-        if self._once or len(self._topics.texts) > 1:
-            status = yield from link.status()
-            if not status.HasField("features"):
-                raise Refused(f"{status.node} runs a version without once and lists of topics; upgrade it")
 
     def _check_catch_up(self, event: _api.Proto, link: Link) -> None:
         """Reports if the earlier messages or the values come from an agent that has not caught up."""
@@ -214,32 +201,10 @@ class Rumors:
             self._has_warned = True
             _log.warning("the agent at %s %s", link.address, Doubt.BEHIND)
 
-    def _read_without_cursor(self, link: Link, inbox: Inbox[Rumor]) -> Steps[None]:
-        """Reads from an agent of the first release. Reconnecting would lose or repeat messages."""
-        link.is_final = True
-        too_old = f"the agent at {link.address} is too old to return earlier messages; upgrade it"
-        if inbox.bookmark or self._start.get("last") or "since_ms" in self._start:
-            raise Refused(f"{too_old}, or subscribe without name, since and last")
-        if "cursor" in self._start:
-            raise NoAgent(f"{too_old}, or subscribe again")
-
-        fields = self._topics.fields()
-        rumors = yield from link.open("Subscribe", {"topic": fields.get("topic"), "fifo": self._fifo})
-        link.confirm()
-        inbox.begin()
-
-        wanted = re.compile(".*".join(map(re.escape, str(fields.get("pattern", "*")).split("*"))))
-        while True:
-            rumor = yield from link.next(rumors)
-            if rumor.missed:
-                self._note_gap(rumor.missed, "they were read too slowly")
-            if wanted.fullmatch(rumor.topic):
-                yield from inbox.add([self._convert(rumor)])
-
-    def _note_gap(self, count: int, details: str) -> None:
+    def _note_gap(self, gap: _api.Proto) -> None:
         # No further message may come that could carry the number.
-        _log.warning("up to %d messages are missing: %s, and no longer stored", count, details)
-        self._missed += count
+        _log.warning(MISSING, gap.count, gap.origin)
+        self._missed += gap.count
 
     def _convert(self, rumor: _api.Proto) -> Rumor:
         missed = self._missed

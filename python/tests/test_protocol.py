@@ -1,0 +1,159 @@
+"""The client refuses an agent with another protocol number, and changes nothing there."""
+
+import asyncio
+import json
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from tempfile import TemporaryDirectory
+
+import grpc
+import pytest
+
+import roundelay
+from fakes import FakeAgent, disconnect
+from processes import Agent, released_program, reserved, run, wait_until
+from roundelay import _api, _calls, aio
+from roundelay._io import protocol, runners
+
+LATER = {"roundelay-protocol": "99", "roundelay-version": "7.1.0"}
+LATER_REFUSAL = rf"runs version 7\.1\.0, .* \(version {protocol.VERSION}\); use the client of version 7\.1\.0"
+
+
+def take_lock(**options: object) -> None:
+    with roundelay.lock("a", **options):
+        pytest.fail("the block has begun")
+
+
+async def take_lock_in_task(**options: object) -> None:
+    async with aio.lock("a", **options):
+        pytest.fail("the block has begun")
+
+
+async def read_in_task(**options: object) -> None:
+    async with aio.subscribe(**options) as rumors:
+        await anext(rumors)
+
+
+CALLS: dict[str, Callable[..., object]] = {
+    "lock": take_lock,
+    "acquire": partial(roundelay.acquire, "a", ttl=60),
+    "release": partial(roundelay.release, "a", "id"),
+    "send": partial(roundelay.send, "a"),
+    "set": partial(roundelay.set, "a", "b"),
+    "get": partial(roundelay.get, "a"),
+    "members": roundelay.members,
+    "subscribe": lambda **options: next(roundelay.subscribe(**options)),
+    "named": lambda **options: next(roundelay.subscribe(name="app", **options)),
+    "deliveries": lambda **options: next(roundelay.deliveries(**options)),
+    "aio.lock": lambda **options: asyncio.run(take_lock_in_task(**options)),
+    "aio.publish": lambda **options: asyncio.run(aio.publish("a", "b", **options)),
+    "aio.subscribe": lambda **options: asyncio.run(read_in_task(**options)),
+}
+
+
+@pytest.fixture(scope="module")
+def numberless() -> Iterator[Agent]:
+    """An agent of version 0.1.7, which ignores the number of a call."""
+    program = released_program("4a90af61")
+    with (
+        reserved(1) as (address,),
+        TemporaryDirectory() as home,
+        Agent("web1", address, f"--data-dir={home}", program=program) as agent,
+    ):
+        yield agent
+
+
+def test_number_and_version_are_those_of_the_agent(other: str) -> None:
+    path, _, _ = _api._method("Status")
+    with grpc.insecure_channel(other) as channel:
+        _, call = channel.unary_unary(path).with_call(b"")
+
+    headers = dict(call.initial_metadata())
+    assert headers["roundelay-protocol"] == str(protocol.PROTOCOL)
+    assert headers["roundelay-version"] == protocol.VERSION
+
+
+def test_each_call_states_the_number(fake: FakeAgent) -> None:
+    numbers = []
+
+    def answer(_request: object, context: grpc.ServicerContext) -> dict[str, object]:
+        numbers.append(dict(context.invocation_metadata()).get("roundelay-protocol"))
+        return {}
+
+    fake.methods = {"Status": answer, "PauseJob": answer}
+    roundelay.pause("a")
+    assert numbers == [str(protocol.PROTOCOL)] * 2
+
+
+@pytest.mark.usefixtures("_endless_limits")
+@pytest.mark.parametrize("timeout", [None, 3600])
+@pytest.mark.parametrize("call", CALLS)
+def test_agent_without_a_number_is_refused_at_once(
+    numberless: Agent, call: str, timeout: float | None
+) -> None:
+    with pytest.raises(roundelay.Refused) as failed:
+        CALLS[call](timeout=timeout, agent=numberless.address)
+
+    assert str(failed.value) == (
+        f"cannot use {numberless.address}: the agent runs version 0.1, whose protocol differs from that of "
+        f"this client (version {protocol.VERSION}); {protocol.UPGRADE}, or use the client of version 0.1"
+    )
+
+
+def test_agent_without_a_number_executes_no_call(numberless: Agent) -> None:
+    # The public calls would end at their question for the status.
+    with pytest.raises(roundelay.Refused, match=r"version 0\.1,"):
+        runners.run(_calls.ask(numberless.address, "Send", {"payload": b"refused"}, None))
+
+    sent = run(numberless.args[0], "send", "first", "--output=json", ROUNDELAY_AGENT=numberless.address)
+    assert json.loads(sent)["position"] == 1
+
+
+def test_agent_with_a_later_number_is_refused(fake: FakeAgent) -> None:
+    fake.headers = LATER
+    with pytest.raises(roundelay.Refused, match=LATER_REFUSAL):
+        roundelay.send("a", timeout=3600)
+
+
+@pytest.mark.parametrize(
+    ("call", "method"), [("send", "Send"), ("acquire", "Detach"), ("release", "Release")]
+)
+def test_upgrade_during_a_change_leaves_its_outcome_unknown(fake: FakeAgent, call: str, method: str) -> None:
+    def upgrade(request: object, context: grpc.ServicerContext) -> None:
+        fake.headers = LATER
+        disconnect(request, context)
+
+    fake.methods[method] = upgrade
+    with pytest.raises(roundelay.OutcomeUnknown, match=f"may have taken effect.*{LATER_REFUSAL}") as failed:
+        CALLS[call](timeout=3600)
+    assert not isinstance(failed.value, roundelay.NotSent)
+
+
+def test_upgrade_ends_a_stream_that_would_wait_for_its_agent(fake: FakeAgent) -> None:
+    def listen(request: object, context: grpc.ServicerContext) -> Iterator[object]:
+        yield {"cursor": b"\x01"}
+        wait_until(lambda: fake.headers is LATER)
+        disconnect(request, context)
+
+    fake.methods["Listen"] = listen
+    with roundelay.subscribe(name="app") as rumors:
+        fake.headers = LATER
+        with pytest.raises(roundelay.Refused, match=LATER_REFUSAL):
+            next(rumors)
+
+
+def test_upgrade_ends_a_lock(fake: FakeAgent) -> None:
+    def grant(request: _api.Proto, context: grpc.ServicerContext) -> Iterator[object]:
+        yield {"held": {"hold": "id"}}
+        yield {"granted": {"deadline_ns": 10**18}}
+        wait_until(lambda: fake.headers is LATER)
+        disconnect(request, context)
+
+    def work() -> None:
+        fake.headers = LATER
+        time.sleep(600)
+
+    fake.methods["Lock"] = grant
+    with pytest.raises(roundelay.LockLost, match=LATER_REFUSAL), roundelay.lock("a"):
+        work()
