@@ -14,15 +14,14 @@
 //!
 //! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
-//!    above the next. `outside` and `witness` have the steps of a node that is not a member, `unfit` those about unfit
-//!    members, and `downgrade` those for earlier versions.
+//!    above the next. `outside` and `witness` have the steps of a node that is not a member, and `unfit` those about
+//!    unfit members.
 //! 3. `next_view`, `paxos`, `connectivity`, `suspects`, `pace`, `joiners`, `validity` and `invariants` have no
 //!    effects.
 
 mod acceptor;
 mod attachment;
 mod connectivity;
-mod downgrade;
 mod former;
 mod installing;
 mod invariants;
@@ -47,7 +46,6 @@ mod validity;
 mod witness;
 
 pub(crate) use attachment::Attachment;
-pub use downgrade::depends_on_witness;
 pub use state::ViewChange;
 pub use types::{
     Body, Claim, Command, Condition, Config, Event, ForceError, JoinRefusal, Message, Report,

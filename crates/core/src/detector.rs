@@ -205,12 +205,6 @@ impl Detector {
         Some(Duration::from_micros(u64::from(*median) / 2))
     }
 
-    /// The former name of [`Detector::hear_if_up`].
-    #[deprecated(note = "use `hear_if_up`")]
-    pub fn hears_as_ever(&mut self, id: NodeId, now: Time) -> bool {
-        self.hear_if_up(id, now)
-    }
-
     /// Notes a message from a peer that is up. This is the fast path, which causes no event.
     /// Returns false for any other peer: the caller must then give [`Command::Heard`].
     pub fn hear_if_up(&mut self, id: NodeId, now: Time) -> bool {

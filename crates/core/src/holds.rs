@@ -33,7 +33,7 @@ mod timers;
 mod types;
 mod views;
 
-pub use disk::{Save, Saved, forbids_downgrade};
+pub use disk::{Save, Saved};
 pub use hold::{BadHoldId, BadNote, Hold, HoldId, NOTE_BYTES_MAX, Note, State, Terms, default_ttl};
 pub use machine::Holds;
 pub(crate) use machine::Notice;

@@ -125,10 +125,6 @@ impl fmt::Debug for NodeId {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct InstanceId(pub u128);
 
-/// The former name of [`InstanceId`].
-#[deprecated(note = "use `InstanceId`")]
-pub use self::InstanceId as Life;
-
 impl fmt::Debug for InstanceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "life-{:08x}", self.0 as u32)

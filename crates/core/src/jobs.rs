@@ -4,19 +4,16 @@
 //! record. It reads the record from all members before it decides whether the job is due, and writes the result to all
 //! members before it releases the lock. `docs/internals/jobs.md` has the rules.
 //!
-//! [`Jobs`] is the protocol of a [`Node`](crate::node::Node). A [`Stack`](crate::stack::Stack) runs its successor, the
-//! [`scheduler`](crate::scheduler), and both work in one group.
+//! This module has the runs of a job, and keeps the records the same at all members. The [`scheduler`](crate::scheduler)
+//! decides what they contain.
 
 mod disk;
-mod machine;
 mod record;
+mod recorded;
 pub(crate) mod register;
 pub(crate) mod table;
-#[cfg(test)]
-mod tests;
-mod types;
 
-pub use machine::Jobs;
 pub use record::{Call, Outcome, Record, Run, longest_wait};
+pub use recorded::{Command, Message};
+pub use register::Timer;
 pub use table::JOBS_MAX;
-pub use types::{Answer, Command, Event, Message, Refusal, Timer};

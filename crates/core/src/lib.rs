@@ -38,7 +38,6 @@ pub mod jobs;
 pub mod link;
 pub mod multicast;
 pub mod mutation;
-pub mod node;
 pub mod protocol;
 #[cfg(feature = "recording")]
 pub mod recording;
@@ -60,22 +59,3 @@ pub use id::{InstanceId, Name, NodeId};
 pub use protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To};
 pub use time::Time;
 pub use view::{Member, View};
-
-/// The former name of [`bootstrap`].
-#[deprecated(note = "use `bootstrap`")]
-pub mod founding {
-    pub use crate::bootstrap::{Bootstrap as Founding, *};
-}
-
-/// The former name of [`mutation`].
-#[deprecated(note = "use `mutation`")]
-pub mod planted {
-    pub use crate::mutation::Mutation as Bug;
-
-    /// Whether a simulator can leave out rules. Every build supports that.
-    pub const ENABLED: bool = true;
-}
-
-/// The former name of [`InstanceId`]. A type alias would not provide the constructor `Life(…)`.
-#[deprecated(note = "use `InstanceId`")]
-pub use id::InstanceId as Life;

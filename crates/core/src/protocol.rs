@@ -169,14 +169,6 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         Self { mutation, is_checking: self.is_checking && mutation.is_none(), ..self }
     }
 
-    /// The former name of [`Self::with_mutation`].
-    #[deprecated(note = "use `with_mutation`")]
-    #[must_use]
-    #[allow(clippy::disallowed_methods, reason = "this is the same function")]
-    pub fn planting(self, mutation: Option<Mutation>) -> Self {
-        self.with_mutation(mutation)
-    }
-
     /// Whether this rule is left out.
     #[inline]
     pub fn has(&self, mutation: Mutation) -> bool {

@@ -20,14 +20,8 @@
 //! The last hash is written after the node has handled the input. If an input crashes the node, the
 //! recording ends with that input.
 
-mod node;
-
-pub use node::{arrive, entry, handle};
-
 use crate::{
-    node::Node,
     protocol::{EffectOf, InputOf},
-    rules,
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
@@ -73,21 +67,26 @@ pub struct Header {
 
 /// An input with its trace hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry<I = InputOf<Node>> {
+pub struct Entry {
     /// The time on the node's clock.
     pub time: Time,
     /// The input.
-    pub input: I,
+    pub input: InputOf<Stack>,
     /// The trace hash with this time and input.
     pub arrived: u64,
     /// The trace hash with the effects. None if the recording ends before them.
     pub handled: Option<u64>,
 }
 
-/// An entry with an input of a [`Stack`].
-pub type StackEntry = Entry<InputOf<Stack>>;
+impl Stack {
+    /// Creates the stack for the replay of a recording. It keeps the recorded id, which the
+    /// recorded messages refer to.
+    pub fn for_replay(header: &Header) -> Self {
+        Self::keeping_id(header.config.clone())
+    }
+}
 
-impl StackEntry {
+impl Entry {
     /// Whether this entry is unchanged, and follows the entry that ended with the trace hash
     /// `previous`. The hash before the first entry is 0.
     pub fn follows(&self, previous: u64) -> bool {
@@ -128,13 +127,10 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Writes the beginning of a recording. An unmarked id of the instance is written as a [`Node`]
+    /// Writes the beginning of a recording. The id of the instance is written as a [`Stack`]
     /// marks it, because a replay uses the recorded id unchanged.
     pub fn new(header: &Header, out: &mut Vec<u8>) -> Result<Self, Error> {
-        let mut header = header.clone();
-        if rules::known_to(header.config.life) == 0 {
-            header.config = header.config.marked(rules::NODE);
-        }
+        let header = Header { config: header.config.clone().marked(), ..header.clone() };
 
         out.extend_from_slice(FIRST_LINE);
         let body = write_part(&header, HEADER_BYTES_MAX, out)?;
@@ -152,7 +148,9 @@ impl Recorder {
         input: &InputOf<Stack>,
         out: &mut Vec<u8>,
     ) -> Result<(), Error> {
-        self.write_timed(time, input, out)
+        write_part(&(time, input), INPUT_BYTES_MAX, out)?;
+        self.write_hash(&(time, input), out);
+        Ok(())
     }
 
     /// Writes the hash of the effects.
@@ -163,17 +161,6 @@ impl Recorder {
     /// The trace hash so far.
     pub fn hash(&self) -> u64 {
         self.trace.finish()
-    }
-
-    fn write_timed(
-        &mut self,
-        time: Time,
-        input: &(impl Serialize + Hash),
-        out: &mut Vec<u8>,
-    ) -> Result<(), Error> {
-        write_part(&(time, input), INPUT_BYTES_MAX, out)?;
-        self.write_hash(&(time, input), out);
-        Ok(())
     }
 
     fn write_hash(&mut self, value: &(impl Hash + ?Sized), out: &mut Vec<u8>) {
@@ -199,14 +186,7 @@ pub fn header(bytes: &[u8]) -> Result<Option<(Header, usize)>, Error> {
 
 /// Reads an entry. Returns the entry and its length, or None if more bytes are needed. If these are the
 /// `last` bytes, the final hash of the entry may be missing.
-pub fn read_entry(bytes: &[u8], last: bool) -> Result<Option<(StackEntry, usize)>, Error> {
-    decode_entry(bytes, last)
-}
-
-fn decode_entry<I: DeserializeOwned>(
-    bytes: &[u8],
-    last: bool,
-) -> Result<Option<(Entry<I>, usize)>, Error> {
+pub fn read_entry(bytes: &[u8], last: bool) -> Result<Option<(Entry, usize)>, Error> {
     let Some(body) = read_part(bytes, INPUT_BYTES_MAX)? else { return Ok(None) };
     let body_end = LENGTH + body.len();
     let Some(arrived) = read_hash(&bytes[body_end..]) else { return Ok(None) };

@@ -45,7 +45,7 @@ pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
 pub use storage::{Storage, automatic, fixed, lacks_log, storage_of};
-pub(crate) use storage::{can_witness, knows_roles, knows_witnesses, lacks_disk};
+pub(crate) use storage::{can_witness, lacks_disk};
 
 use crate::id::{InstanceId, Name};
 use alloc::{sync::Arc, vec::Vec};

@@ -4,8 +4,7 @@
 //! application, and handles the others itself. For example, it passes a decided view to the lock
 //! and the total order (`stack/group/events.rs`).
 //!
-//! Real nodes, the simulator and the model checker all run a [`Stack`]. Later versions add
-//! protocols to it, so its enums are `#[non_exhaustive]`.
+//! Real nodes, the simulator and the model checker all run a [`Stack`].
 
 mod blocks;
 mod fitness;
@@ -34,11 +33,9 @@ use crate::{
     holders,
     holds::{self, Holds},
     id::{InstanceId, NodeId},
-    jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Context, EffectOf, Input, InputOf, Protocol},
     roles::{self, Plan},
-    rules,
     scheduler::{self, Scheduler},
     time::Time,
     tokenring::{self, TokenRing},
@@ -47,7 +44,7 @@ use crate::{
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::{ops::Range, time::Duration};
-use group::{Group, JobProtocol};
+use group::Group;
 use role::RoleState;
 
 type Cx<'a> = Context<'a, Stack>;
@@ -115,24 +112,18 @@ pub struct Stack {
     /// The own rumors of a hand-over that no staying neighbour has confirmed (K8).
     owed_rumors: Range<u64>,
     leaving: bool,
-    /// Whether the driver has shown that it knows blocks. The drivers and recordings of earlier versions do not.
+    /// Whether the driver has asked for blocks with [`Command::SendAll`].
     sends_blocks: bool,
 }
 
 impl Stack {
     /// Creates a stack, which waits for [`Input::Start`]. It marks the id of its instance with the
-    /// [current rules](rules::CURRENT).
+    /// [current rules](crate::rules::CURRENT).
     pub fn new(config: Config) -> Self {
-        Self::keeping_id(config.marked(rules::CURRENT))
+        Self::keeping_id(config.marked())
     }
 
-    /// Creates the stack for the replay of a recording. It keeps the recorded id, which the
-    /// recorded messages refer to.
-    #[cfg(feature = "recording")]
-    pub fn for_replay(header: &crate::recording::Header) -> Self {
-        Self::keeping_id(header.config.clone())
-    }
-
+    /// Like [`Self::new`], but leaves the id of the instance as it is, which a replay needs.
     pub(crate) fn keeping_id(config: Config) -> Self {
         let id = config.name.id();
         Self {
@@ -152,8 +143,8 @@ impl Stack {
     /// Leaves out one rule of holds. Only simulators and tests do this: the linter rejects a call from anywhere else
     /// (see `clippy.toml`).
     pub fn omit(&mut self, mutation: holds::Mutation) {
-        if let Some(holds) = self.group.as_mut().and_then(|group| group.holds.as_mut()) {
-            holds.machine.omit(mutation);
+        if let Some(group) = &mut self.group {
+            group.holds.machine.omit(mutation);
         }
     }
 
@@ -242,21 +233,14 @@ impl Stack {
         Some(&self.group.as_ref()?.lock.as_ref()?.machine)
     }
 
-    /// Returns the records of jobs, if this stack follows rules from before the [scheduler](Self::scheduler).
-    pub fn jobs(&self) -> Option<&Jobs> {
-        let JobProtocol::Jobs(jobs) = &self.group.as_ref()?.jobs else { return None };
-        Some(&jobs.machine)
-    }
-
     /// Returns the scheduler, which has the jobs.
     pub fn scheduler(&self) -> Option<&Scheduler> {
-        let JobProtocol::Scheduler(scheduler) = &self.group.as_ref()?.jobs else { return None };
-        Some(&scheduler.machine)
+        Some(&self.group.as_ref()?.scheduler.machine)
     }
 
     /// Returns the holds, if this node takes part in a group.
     pub fn holds(&self) -> Option<&Holds> {
-        Some(&self.group.as_ref()?.holds.as_ref()?.machine)
+        Some(&self.group.as_ref()?.holds.machine)
     }
 
     /// Returns the newest plan that this node knows.
@@ -477,16 +461,13 @@ impl Stack {
             Message::OrderBlock(block) if let Some(group) = &mut self.group => {
                 group.on_order_block(from, block, cx);
             }
-            Message::Jobs(message) if let Some(group) = &mut self.group => {
-                group.on_jobs_message(from, message, cx);
-            }
             Message::Scheduler(message) if let Some(group) = &mut self.group => {
                 group.on_scheduler_message(from, message, cx);
             }
             Message::Holds(message) if let Some(group) = &mut self.group => {
                 group.on_holds_message(from, message, cx);
             }
-            // This node is in no group.
+            // This node is in no group, or the message is from a recording.
             _ => {}
         }
     }
@@ -525,7 +506,7 @@ impl Stack {
             (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
             (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
             (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
-            (Timer::Jobs(timer), Some(group)) => group.jobs.on_timer(timer, cx),
+            (Timer::Jobs(timer), Some(group)) => group.scheduler.handle(Input::Timer(timer), cx),
             (Timer::Holds(timer), Some(group)) => group.drive_holds(Input::Timer(timer), cx),
         }
     }
@@ -693,8 +674,6 @@ impl ChildEvent for multicast::Event {
         )
     }
 }
-
-impl ChildEvent for jobs::Event {}
 
 impl ChildEvent for scheduler::Event {}
 

@@ -31,17 +31,12 @@ pub(crate) fn id(node: usize) -> NodeId {
 
 /// The id that a node uses if its settings have this number.
 pub(crate) const fn instance_id(number: u128) -> InstanceId {
-    rules::instance(InstanceId(number))
+    rules::current(InstanceId(number))
 }
 
 /// A member since view 1. Its instance is its index.
 pub(crate) fn member(node: usize) -> Member {
     Member { id: id(node), name: name(node), life: instance_id(node as u128), incarnation: 1 }
-}
-
-/// The same member, if it runs version 0.1.0.
-pub(crate) fn of_first_release(member: &Member) -> Member {
-    Member { life: InstanceId(u128::from(member.life.0 as u32)), ..member.clone() }
 }
 
 /// A view of the first `n` nodes.

@@ -29,18 +29,6 @@ pub const INSTANCES_MAX: usize = 8;
 /// How far assigned positions may exceed the last saved one (V5).
 pub const POSITIONS_AHEAD: u64 = 1 << 20;
 
-/// The former name of [`INSTANCES_MAX`].
-#[deprecated(note = "use `INSTANCES_MAX`")]
-pub const LIVES_MAX: usize = INSTANCES_MAX;
-
-/// The former name of [`EPOCH_VIEWS`].
-#[deprecated(note = "use `EPOCH_VIEWS`")]
-pub const LINEAGE_VIEWS: u64 = EPOCH_VIEWS;
-
-/// The former name of [`Recovery`].
-#[deprecated(note = "use `Recovery`")]
-pub type Lineage = Recovery;
-
 /// A ballot for deciding the end of a view. Larger ballots take precedence (Paxos, Lamport 2001).
 /// The position distinguishes ballots with equal rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,8 +55,8 @@ pub struct Value {
     pub loss: bool,
     /// Set in the first view of a group that was recovered without a quorum (V9).
     pub lineage: Option<Recovery>,
-    /// The encoded [`Branch`](crate::branch::Branch), followed by the [holds](crate::holds), the [plan](crate::roles) and data of
-    /// later versions. Members that cannot interpret it must still pass it on unchanged (V3).
+    /// The encoded [`Branch`](crate::branch::Branch), followed by the [holds](crate::holds) and the [plan](crate::roles).
+    /// A stored value may have only the first parts, and is passed on unchanged (V3).
     pub later: Bytes,
 }
 

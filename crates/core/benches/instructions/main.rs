@@ -16,9 +16,7 @@ mod paths;
 
 use paths::{PATHS, Path};
 use roundelay_core::{
-    gossip::Gossip,
     protocol::{Context, EffectOf, Protocol as _, Rng},
-    rules,
     stack::Stack,
 };
 use std::{
@@ -148,7 +146,6 @@ fn execute(path: &Path) {
     let mut node = work.node;
     let mut rng = rand_core::SeedableRng::seed_from_u64(1);
     let mut effects: Vec<EffectOf<Stack>> = Vec::with_capacity(1024);
-    assert_current_rules(&node);
 
     let mut inputs = 0;
     for (now, input) in work.inputs {
@@ -163,15 +160,6 @@ fn execute(path: &Path) {
 
     assert!(inputs > 0, "the workload contains no such input");
     println!("{}", if path.filter.is_none() { work.operations } else { inputs });
-}
-
-/// The counts are those of real nodes only if the node and its peers know the current rules.
-fn assert_current_rules(node: &Stack) {
-    let in_view = node.view().into_iter().flat_map(|view| view.members.iter());
-    let in_network = node.gossip().into_iter().flat_map(Gossip::members);
-    let peers = in_view.map(|member| member.life).chain(in_network.map(|member| member.life));
-
-    assert_eq!(rules::known_to_all(peers.chain([node.instance()])), rules::CURRENT);
 }
 
 /// Handles an input of the operation. Valgrind counts only the instructions in this function.

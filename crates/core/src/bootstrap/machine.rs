@@ -28,10 +28,10 @@ impl Bootstrap {
     /// If the list is longer than [`MEMBERS_MAX`], has a name twice, or lacks this node or its next, or if a list of
     /// several nodes begins with a later view. Callers check the list.
     pub fn new(config: Config) -> Self {
-        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::current(config.life), ..config })
     }
 
-    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    /// Like [`Self::new`], but leaves the id of the instance as it is, which a replay needs.
     pub(crate) fn keeping_id(config: Config) -> Self {
         let ids: Vec<NodeId> = config.list.iter().map(Name::id).collect();
         assert!(ids.len() <= MEMBERS_MAX, "at most {MEMBERS_MAX} members");

@@ -21,12 +21,6 @@ impl Bootstrap {
         self.group().map(|group| group.group_id)
     }
 
-    /// The former name of [`Self::group_id`].
-    #[deprecated(note = "use `group_id`")]
-    pub fn run(&self) -> Option<u64> {
-        self.group_id()
-    }
-
     fn group(&self) -> Option<&Active> {
         match &self.state {
             State::Active(group) | State::Outside(group) => Some(group),

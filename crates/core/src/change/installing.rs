@@ -309,7 +309,6 @@ impl ViewChange {
         cx.cancel_timer(Timer::Patience);
         cx.cancel_timer(Timer::Repeat);
         self.node.repeating = false;
-        self.node.close_promise(value, cx);
 
         let member = self.member();
         let slow = member.is_some_and(|member| member.is_too_slow(&self.node));

@@ -10,7 +10,6 @@ use super::{
 use crate::{
     id::{Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
-    roles::knows_witnesses,
     time::Time,
     view::{Ballot, Record, Value, View, positions::each, quorum::WITNESS},
 };
@@ -236,9 +235,7 @@ impl ViewChange {
 
     /// Notes that this node has stood still for so long that its peers may suspect it (V10).
     pub(crate) fn note_pause(&mut self, now: Time) {
-        if knows_witnesses(self.node.config.life) {
-            self.node.waking_until = Some(now + self.node.config.patience);
-        }
+        self.node.waking_until = Some(now + self.node.config.patience);
     }
 
     /// Whether the installed view has a witness.
@@ -310,12 +307,6 @@ impl ViewChange {
     /// The id of the group, or 0 before there is one.
     pub fn group_id(&self) -> u64 {
         self.node.group_id
-    }
-
-    /// The former name of [`Self::group_id`].
-    #[deprecated(note = "use `group_id`")]
-    pub fn cluster(&self) -> u64 {
-        self.group_id()
     }
 
     /// The installed view, if this instance is a member.

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::{Mutation, RestartMutation},
+    roles::Absent,
     time::Time,
     view::{
         MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View,
@@ -39,7 +40,7 @@ impl MemberState {
             group_id: node.group_id,
             me,
             peers,
-            absent: node.places.absent(&installed),
+            absent: Absent::of(&installed),
             suspects: suspects.unwrap_or_default(),
             is_second_copy: false,
             mute: false,
@@ -53,7 +54,6 @@ impl MemberState {
             joiners: Joiners::new(view, me),
             ending: Ending::default(),
             attachment: Attachment::default(),
-            excludes_old_nodes: false,
             notified: BTreeSet::new(),
             installed,
         }

@@ -7,7 +7,6 @@ use crate::{
     multicast::{Cut, lead_max},
     mutation::RestartMutation,
     roles::{Absent, Places, Plan, can_witness, lacks_log},
-    rules,
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
     view::{EPOCH_VIEWS, MEMBERS_MAX, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
@@ -24,12 +23,6 @@ pub(super) fn number_towards(view: &View, rival: u64) -> Option<u64> {
     let gap = rival.saturating_sub(view.number);
     if gap < STEPS_MAX {
         return Some(view.number + 1);
-    }
-
-    // A member with older rules accepts only the next number as a successor.
-    let known = rules::known_to_all(view.members.iter().map(|member| member.life));
-    if known < rules::BRANCHES {
-        return None;
     }
 
     let number = gap.checked_next_multiple_of(EPOCH_VIEWS)?.checked_add(view.number + 1)?;
@@ -114,10 +107,10 @@ impl NextView<'_> {
     fn accepts_loss(&self, cx: &Cx<'_>) -> bool {
         let absent = self.reports.iter().filter(|report| report.is_none()).count();
 
-        // A loss needs the reports of all members only while one of them runs earlier rules. Suppose
-        // A and B restart without logs, and C never returns. They would wait for it forever,
-        // although C's report alone could not prevent the loss.
-        if !self.all_know(rules::EARLY_LOSS) || cx.omits(RestartMutation::LossWaitsForAll) {
+        // A loss does not need the reports of all members. Suppose A and B restart without logs, and
+        // C never returns. They would wait for it forever, although C's report alone could not
+        // prevent the loss.
+        if cx.omits(RestartMutation::LossWaitsForAll) {
             return absent == 0;
         }
 
@@ -157,13 +150,6 @@ impl NextView<'_> {
         intact + further >= n.div_ceil(2).saturating_sub(mute).max(1)
     }
 
-    /// Whether the listed instances know these rules, and so do the later ones that have reported.
-    fn all_know(&self, wanted: u8) -> bool {
-        let listed = self.installed.view.members.iter().map(|member| member.life);
-        let reported = self.reports.iter().flatten().filter_map(|report| report.life);
-        rules::known_to_all(listed.chain(reported)) >= wanted
-    }
-
     /// Computes the value that begins with this view.
     fn value(&self, view: View, cx: &Cx<'_>) -> Value {
         let old = self.installed;
@@ -174,7 +160,7 @@ impl NextView<'_> {
         let order = Cut::of(&old.view, &old.order, &orders, &view, cx);
 
         let locks: Vec<_> = (0..n).map(|p| self.lock_memory(p)).collect();
-        let lock = Placement::next(&old.view, &old.lock, &locks, &view);
+        let lock = Placement::next(&old.view, &locks, &view);
 
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
@@ -191,7 +177,7 @@ impl NextView<'_> {
 
         let branch = Branch::of(self.group_id, self.installed);
         let history = branch.next(self.number, value.order.position, mark).encode();
-        let current = self.places.plan(self.group_id, self.installed);
+        let current = Plan::of(self.group_id, self.installed);
         let plan = self.places.encode(&current, &value.view);
         let absent =
             if is_forced { Absent::default() } else { self.absent(&current, &value.view, cx) };
@@ -257,7 +243,7 @@ impl NextView<'_> {
         // beyond the ceilings of A and B, the next view would use C's positions again. Each
         // reported ceiling is at least the position of its member, so the largest possible lead
         // covers that.
-        let needs_margin = self.reports.contains(&None) && self.all_know(rules::EARLY_LOSS);
+        let needs_margin = self.reports.contains(&None);
         if needs_margin && !cx.omits(RestartMutation::LossWithoutMargin) {
             order.position += lead_max(self.reports.len());
         }

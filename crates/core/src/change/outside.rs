@@ -6,7 +6,6 @@ use super::{
 };
 use crate::{
     id::NodeId,
-    roles::knows_witnesses,
     view::{MEMBERS_MAX, Record},
 };
 use alloc::vec::Vec;
@@ -58,8 +57,7 @@ impl ViewChange {
         }
 
         // An unknown view may wait for this node, in place of an earlier instance (V6) or as its witness (W3).
-        let may_be_witness = node.is_known && knows_witnesses(node.config.life);
-        if view > since && (may_be_witness || !node.earlier.is_empty()) {
+        if view > since && (node.is_known || !node.earlier.is_empty()) {
             cx.send(from, Message { cluster: node.group_id, view: since, body: Body::Ask });
         }
     }

@@ -35,7 +35,7 @@ impl ViewChange {
 
     /// The plan of that view.
     pub(crate) fn plan(&self, observes: bool) -> Option<Plan> {
-        self.planned_value(observes).map(|value| self.node.places.plan(self.node.group_id, value))
+        self.planned_value(observes).map(|value| Plan::of(self.node.group_id, value))
     }
 
     /// Whether the view of this member lists this peer.
@@ -146,8 +146,8 @@ impl ViewChange {
 }
 
 impl MemberState {
-    pub(super) fn plan(&self, node: &Local) -> Plan {
-        node.places.plan(self.group_id, &self.installed)
+    pub(super) fn plan(&self) -> Plan {
+        Plan::of(self.group_id, &self.installed)
     }
 
     /// Returns the members that have to go, so that the view stays on disks (R11).
@@ -157,12 +157,12 @@ impl MemberState {
 
     /// Returns the joiners that the next view admits beside these members (R5).
     pub(super) fn admitted(&self, keep: u64, node: &Local) -> Vec<&Joiner> {
-        let joiners = self.admissible(keep);
+        let joiners = self.joiners.admissible(self.view(), keep);
         if joiners.is_empty() {
             return joiners;
         }
 
-        let plan = self.plan(node);
+        let plan = self.plan();
         let staying = each(keep & !self.ending.leavers)
             .map(|p| (&self.view().members[p].name, self.latest_instance(p)));
         let asking = joiners.iter().map(|joiner| (&joiner.name, joiner.instance));

@@ -70,7 +70,7 @@ pub(super) struct Local {
     /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
     pub(super) earlier: Vec<InstanceId>,
     /// Whether a view may list this instance: it has been a member, has sent a promise or a proposal, or has asked to
-    /// join. Always true under earlier rules, so that old recordings replay unchanged.
+    /// join.
     pub(super) is_known: bool,
     /// The stored state of the total order in the view that is about to be restored (T9).
     pub(super) stored_order: Option<multicast::Report>,
@@ -126,7 +126,6 @@ pub(super) enum Leaving {
 
 /// The state of a member in the installed view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct MemberState {
     pub(super) group_id: u64,
     /// The value that created this view. It is sent to members that are behind (V1).
@@ -156,8 +155,6 @@ pub(super) struct MemberState {
     pub(super) joiners: Joiners,
     pub(super) ending: Ending,
     pub(super) attachment: Attachment,
-    /// Whether holds exist, which nodes of earlier versions would ignore (L12).
-    pub(super) excludes_old_nodes: bool,
     /// The nodes whose messages of another view were answered since the last beat.
     pub(super) notified: BTreeSet<NodeId>,
 }
@@ -227,15 +224,15 @@ pub(super) struct Outside {
 impl ViewChange {
     /// A node without a group.
     pub fn new(config: Config) -> Self {
-        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::current(config.life), ..config })
     }
 
-    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    /// Like [`Self::new`], but leaves the id of the instance as it is, which a replay needs.
     pub(crate) fn keeping_id(config: Config) -> Self {
         let node = Local {
             id: config.name.id(),
-            places: Places::of(config.life),
-            is_known: rules::known_to(config.life) < rules::KNOWN_INSTANCES,
+            places: Places::default(),
+            is_known: false,
             config,
             group_id: 0,
             links: Links::default(),

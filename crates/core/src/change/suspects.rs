@@ -9,7 +9,7 @@
 
 use crate::{
     id::{InstanceId, NodeId},
-    roles::{after_absent, knows_witnesses, storage_of},
+    roles::{after_absent, storage_of},
     view::{Value, View, positions::set_of},
 };
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ const SUSPECTS_MARK: &[u8] = b"link";
 
 /// Whether an instance follows this rule. Among fixed members, the later end of a broken link always goes.
 pub(super) fn keeps_suspects(instance: InstanceId) -> bool {
-    knows_witnesses(instance) && storage_of(instance).is_some()
+    storage_of(instance).is_some()
 }
 
 /// The nodes that were an end of each of the last broken links. There are at most two.

@@ -104,7 +104,7 @@ pub enum Body {
         next: Option<Name>,
         /// The members that the joiner can hear. It needs links to and from all of them (V4).
         hears: Vec<NodeId>,
-        /// Always true. Nodes of version 0.1.0 check it before they admit a joiner (H8).
+        /// Always true, and never read. Recordings have this field.
         shares: bool,
     },
     /// "I cannot admit you."
@@ -157,7 +157,7 @@ impl Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum JoinRefusal {
-    /// Another instance with this name is a reachable member. Only version 0.1.0 sends this (V7).
+    /// Another instance with this name is a reachable member. Only recordings have this.
     NameTaken,
     /// The view has the largest possible number of members.
     Full,

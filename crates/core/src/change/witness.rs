@@ -12,7 +12,6 @@ use crate::{
     multicast::Pace,
     mutation::RestartMutation,
     roles::Absent,
-    rules,
     view::{Ballot, Record, Value},
 };
 use alloc::{boxed::Box, vec::Vec};
@@ -71,10 +70,10 @@ impl Outside {
 }
 
 impl Local {
-    /// Whether this node votes on the end of a view that does not list it. A node that stops would leave a record behind
-    /// that earlier versions refuse, and could not join (W4).
+    /// Whether this node votes on the end of a view that does not list it. A node that stops does not, because it
+    /// could not join the next view (W4).
     fn is_witness_of(&self, value: &Value, cx: &Cx<'_>) -> bool {
-        if rules::known_to(self.config.life) < rules::WITNESSES || self.leaves() {
+        if self.leaves() {
             return false;
         }
         let Some(named) = witness_instance(value, self.id) else { return false };

@@ -6,7 +6,7 @@
 //! A node emits longer blocks only if its driver has given it some, so a driver that knows nothing of them sees none.
 
 use super::{Content, Message, Rumor, Stamp, Topic};
-use alloc::{boxed::Box, vec::Vec};
+use alloc::boxed::Box;
 use bytes::Bytes;
 use core::{
     iter,
@@ -164,27 +164,13 @@ impl Message {
         let (Self::Rumor(rumor) | Self::Delegated { rumor, .. }) = self else { return None };
         (rumor.count() > 1).then_some(rumor)
     }
-
-    /// The same for a node whose rules are older than [`BLOCKS`](crate::rules::BLOCKS).
-    #[doc(hidden)]
-    pub fn without_blocks(&self) -> Vec<Self> {
-        let Some(block) = self.block() else { return alloc::vec![self.clone()] };
-
-        let rumors = (block.sequence..=block.last()).map(|it| block.part(it..=it));
-        match *self {
-            Self::Delegated { level, .. } => {
-                rumors.map(|rumor| Self::Delegated { level, rumor }).collect()
-            }
-            _ => rumors.map(Self::Rumor).collect(),
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{gossip::Version, id::MessageId};
-    use alloc::vec;
+    use alloc::{vec, vec::Vec};
     use proptest::prelude::*;
 
     proptest! {

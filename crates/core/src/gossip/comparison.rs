@@ -15,7 +15,7 @@ use super::{
     shared::Shared,
     store::Store,
 };
-use crate::{id::NodeId, rules, time::Time};
+use crate::{id::NodeId, time::Time};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -102,7 +102,7 @@ pub(super) fn answer_first_agreement(
     }
 
     let known = membership.members().get(from);
-    if known.is_some_and(|it| rules::known_to(it.life) >= rules::ANSWERED_HASH) {
+    if known.is_some_and(Member::is_announced) {
         cx.send(from, Message::Hash(hash));
     }
 }

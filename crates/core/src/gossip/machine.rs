@@ -206,7 +206,7 @@ impl Gossip {
             return self.on_part(from, &rumor, level, cx);
         }
 
-        // A repair or an earlier version may have brought some messages of this block.
+        // A repair may have brought some messages of this block.
         let mut first = sequence;
         while first <= last {
             let part = rumor.part(first..=last.min(self.shared.store.last_like(origin, first)));

@@ -40,7 +40,6 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
-    rules,
     time::Time,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -204,9 +203,7 @@ impl Membership {
 
         // Former members are dialed, so the record also takes the node out of the group. Only a higher incarnation
         // replaces the record of a node that has left. A node that returns refutes it.
-        if rules::known_to(self.members.own().life) >= rules::FORGOTTEN_MEMBERS
-            && let Some(known) = self.members.get(peer).filter(|known| known.in_group)
-        {
+        if let Some(known) = self.members.get(peer).filter(|known| known.in_group) {
             let incarnation = known.incarnation.saturating_add(1);
             let record =
                 Member { incarnation, state: MemberState::Left, in_group: false, ..known.clone() };

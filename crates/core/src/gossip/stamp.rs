@@ -2,7 +2,7 @@
 
 use crate::id::MessageId;
 
-/// Facts about one rumor, which travel with its [topic](super::Topic::stamp). Versions up to 0.1.1 drop them.
+/// Facts about one rumor, which travel with its [topic](super::Topic::stamp).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

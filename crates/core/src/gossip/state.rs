@@ -35,10 +35,10 @@ pub struct Gossip {
 impl Gossip {
     /// Creates a node that has not started.
     pub fn new(config: Config) -> Self {
-        Self::keeping_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+        Self::keeping_id(Config { life: rules::current(config.life), ..config })
     }
 
-    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    /// Like [`Self::new`], but leaves the id of the instance as it is, which a replay needs.
     pub(crate) fn keeping_id(config: Config) -> Self {
         assert!(config.piece_bytes >= PIECE_BYTES_MIN, "chunks are too small");
 
@@ -63,10 +63,8 @@ impl Gossip {
     }
 
     /// Creates a simulated node that knows all members and the latency between them from the start.
-    /// It follows the rules of a stack if its id is [marked with them](rules::current).
     pub fn within(config: Config, roster: &Roster, latency: Duration) -> Self {
-        let is_current = rules::known_to(config.life) == rules::CURRENT;
-        let mut gossip = if is_current { Self::keeping_id(config) } else { Self::new(config) };
+        let mut gossip = Self::new(config);
         gossip.use_roster(roster, latency);
         gossip
     }
@@ -260,12 +258,6 @@ impl Gossip {
         is_outside_group(self.shared.own.node)
             && is_outside_group(peer)
             && self.shared.neighbors.get(peer).is_some_and(Neighbor::has_joined)
-    }
-
-    /// The former name of [`Self::monitors`].
-    #[deprecated(note = "use `monitors`")]
-    pub fn hears_of_silence(&self, peer: NodeId) -> bool {
-        self.monitors(peer)
     }
 
     /// The current state, for status output and metrics.

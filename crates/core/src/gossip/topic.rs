@@ -20,8 +20,7 @@ const DEFAULT_TOPIC: &str = "default";
 /// The topic of a rumor: 1 to [`TOPIC_BYTES_MAX`] bytes without control characters. It travels with
 /// the rumor. All nodes forward all topics and keep no list of them, so there can be any number.
 ///
-/// A topic also carries the [`Stamp`] of its rumor, because the released types of rumors cannot get a field. Topics
-/// compare by their text alone.
+/// A topic also carries the [`Stamp`] of its rumor. Topics compare by their text alone.
 #[derive(Clone, Default)]
 pub struct Topic {
     text: Option<Arc<str>>,

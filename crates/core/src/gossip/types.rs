@@ -318,7 +318,7 @@ pub enum Message {
         hash: u64,
         /// Whether the receiver should send the same message back.
         answer: bool,
-        /// Unused by this version. Always true, which version 0.1 requires to compare by parts.
+        /// Always true, and never read. Recordings have this field.
         by_parts: bool,
     },
     /// A rumor that was pushed or requested.
@@ -348,7 +348,7 @@ pub enum Message {
     Want {
         /// The requested rumors.
         ranges: Vec<Range>,
-        /// Unused by this version. Always true, which version 0.1 requires to batch its answer.
+        /// Always true, and never read. Recordings have this field.
         together: bool,
     },
     /// The sender no longer retains these rumors.
@@ -374,7 +374,7 @@ pub enum Message {
         hash: u64,
         /// The same as [`Message::Hash`], if rumors are compared as well.
         rumors: Option<u64>,
-        /// Unused by this version. Always false.
+        /// Always false, and never read. Recordings have this field.
         whole: bool,
         /// Whether the receiver should watch the sender, which then sends this message every
         /// second. Always set; None counts as false.

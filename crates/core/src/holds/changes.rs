@@ -114,7 +114,7 @@ impl Holds {
             }
             Change::Close(id) => self.advance_state(*id, State::Closed),
             Change::End(id) => self.remove(*id),
-            Change::Switch(switches) => self.switch(*switches),
+            Change::Switch(_) => {}
         }
     }
 
@@ -160,17 +160,6 @@ impl Holds {
         self.requests.closing.remove(&id);
         self.notices.push_back(Notice::Ended(hold));
         self.note_change(id);
-    }
-
-    fn switch(&mut self, switches: u64) {
-        if switches <= self.table.switches {
-            return;
-        }
-
-        self.table.switches = switches;
-        if let Some(disk) = &mut self.disk {
-            disk.note_switch();
-        }
     }
 
     fn note_change(&mut self, id: HoldId) {

@@ -4,13 +4,10 @@
 //! each later one saves the holds that differ.
 
 use super::{
-    encoding::has_holds,
     hold::{Hold, HoldId},
     table::Table,
     types::Body,
-    views::{is_oversized, table_of},
 };
-use crate::view::Record;
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -26,8 +23,8 @@ pub struct Save {
     pub number: u64,
     /// The view of the holds. The saved holds of any other view are dropped.
     pub view: u64,
-    /// How often holds were turned off or on.
-    pub switches: u64,
+    /// Always 0, and never read. Recordings have this field.
+    switches: u64,
     /// The holds to add or replace.
     pub holds: Vec<Hold>,
     /// The holds to remove.
@@ -41,13 +38,18 @@ pub struct Save {
 pub struct Saved {
     /// The view of the last save, or 0.
     pub view: u64,
-    /// How often holds were turned off or on.
-    pub switches: u64,
+    /// Never read. Recordings have this field.
+    switches: u64,
     /// The holds.
     pub holds: BTreeMap<HoldId, Hold>,
 }
 
 impl Saved {
+    /// Describes a disk that has these holds of this view.
+    pub fn new(view: u64, holds: BTreeMap<HoldId, Hold>) -> Self {
+        Self { view, switches: 0, holds }
+    }
+
     /// Makes the change that a save makes on a disk.
     pub fn apply(&mut self, save: &Save) {
         if self.view != save.view {
@@ -55,26 +57,11 @@ impl Saved {
         }
 
         self.view = save.view;
-        self.switches = save.switches;
         self.holds.extend(save.holds.iter().map(|hold| (hold.id, hold.clone())));
         for id in &save.ended {
             self.holds.remove(id);
         }
     }
-}
-
-/// Returns whether an earlier version must not start with this record, because it would ignore holds, or could not
-/// read the record. `saved_view` and `saved_holds` describe the [`Saved`] beside it.
-pub fn forbids_downgrade(record: &Record, saved_view: u64, saved_holds: u64) -> bool {
-    let installed = &record.installed;
-    let has_live_holds = if saved_view == installed.view.number {
-        saved_holds > 0
-    } else {
-        has_holds(table_of(installed))
-    };
-    let accepts_holds = record.accepted.iter().any(|(_, value)| has_holds(table_of(value)));
-
-    has_live_holds || accepts_holds || is_oversized(&installed.later)
 }
 
 /// The saves of a member that has a disk.
@@ -88,7 +75,6 @@ pub(super) struct Disk {
     durable: u64,
     /// The holds that have changed since the last save.
     changed: BTreeSet<HoldId>,
-    has_switched: bool,
     /// By the position of the receiver: a reply, and the save that it waits for.
     replies: BTreeMap<usize, (u64, Body)>,
 }
@@ -98,21 +84,16 @@ impl Disk {
         self.changed.insert(id);
     }
 
-    pub(super) fn note_switch(&mut self) {
-        self.has_switched = true;
-    }
-
     /// Forgets the changes and replies of a view that has ended.
     pub(super) fn end_view(&mut self) {
         self.changed.clear();
-        self.has_switched = false;
         self.replies.clear();
     }
 
     /// Returns the save for all changes since the last one, if there are any.
     pub(super) fn next_save(&mut self, view: u64, table: &Table) -> Option<Save> {
         let changed = mem::take(&mut self.changed);
-        if !mem::take(&mut self.has_switched) && changed.is_empty() {
+        if changed.is_empty() {
             return None;
         }
 
@@ -125,7 +106,7 @@ impl Disk {
 
         self.view = view;
         self.begun += 1;
-        Some(Save { number: self.begun, view, switches: table.switches, holds, ended })
+        Some(Save { number: self.begun, view, switches: 0, holds, ended })
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -149,7 +130,7 @@ impl Disk {
 
     /// Panics if an invariant is violated.
     pub(super) fn check_invariants(&self) {
-        assert!(self.changed.is_empty() && !self.has_switched, "each input saves its changes");
+        assert!(self.changed.is_empty(), "each input saves its changes");
         assert!(self.is_busy() || self.replies.is_empty(), "a reply waits only for a save");
     }
 }

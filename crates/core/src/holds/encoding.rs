@@ -11,7 +11,7 @@
 //! | lock, machine, note, who broke it | texts |
 //! | first fence, if there is one | 8 |
 //!
-//! A table has the word `hold`, the number of switches (8), the number of holds (4), and each hold after its length (2).
+//! A table has the word `hold`, an unused number (8), the number of holds (4), and each hold after its length (2).
 
 use super::{
     hold::{Hold, HoldId, Note, State, Terms},
@@ -110,14 +110,14 @@ impl Hold {
 }
 
 impl Table {
-    /// Returns the stored form of this table. It is empty if holds were never used.
+    /// Returns the stored form of this table. It is empty if there are no holds.
     pub(super) fn encode(&self) -> Bytes {
-        if self.is_empty() && self.switches == 0 {
+        if self.is_empty() {
             return Bytes::new();
         }
 
         let mut out = TABLE_MARK.to_vec();
-        out.put_u64_le(self.switches);
+        out.put_u64_le(0);
         out.put_u32_le(self.len() as u32);
         for hold in self.holds().map(Hold::encode) {
             out.put_u16_le(hold.len() as u16);
@@ -129,8 +129,9 @@ impl Table {
     /// Reads a table from its stored form, if that is valid. Other data contains no holds.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let Some(mut bytes) = bytes.strip_prefix(TABLE_MARK) else { return Some(Self::default()) };
-        let mut table = Self::of(bytes.try_get_u64_le().ok()?, []);
+        let _unused = bytes.try_get_u64_le().ok()?;
 
+        let mut table = Self::default();
         for _ in 0..bytes.try_get_u32_le().ok()? {
             let length = bytes.try_get_u16_le().ok()?;
             table.insert(Hold::decode(bytes.split_off(..usize::from(length))?)?);
@@ -149,13 +150,6 @@ pub(super) fn skip_table(bytes: &[u8]) -> Option<&[u8]> {
         rest = rest.get(usize::from(length)..)?;
     }
     Some(rest)
-}
-
-/// Returns whether the stored form of a table has any hold, without reading the holds.
-pub(super) fn has_holds(table: &[u8]) -> bool {
-    let after_switches =
-        table.strip_prefix(TABLE_MARK).and_then(|rest| rest.get(size_of::<u64>()..));
-    after_switches.is_some_and(|mut rest| rest.try_get_u32_le().is_ok_and(|count| count > 0))
 }
 
 fn flag(bit: u8, is_set: bool) -> u8 {
@@ -203,12 +197,21 @@ mod tests {
 
     #[test]
     fn table_allows_additions_but_no_gaps() {
-        let table = Table::of(3, holds());
+        let table = Table::of(holds());
         let bytes = table.encode();
 
-        assert!(has_holds(&bytes));
         assert_eq!(Table::decode(&[&bytes[..], b"more"].concat()), Some(table));
         assert!((TABLE_MARK.len()..bytes.len()).all(|end| Table::decode(&bytes[..end]).is_none()));
+    }
+
+    /// Up to version 0.1.7, an odd number meant that holds were turned off.
+    #[test]
+    fn number_before_the_holds_is_ignored() {
+        let table = Table::of(holds());
+        let mut bytes = table.encode().to_vec();
+        bytes[TABLE_MARK.len()] = 1;
+
+        assert_eq!(Table::decode(&bytes), Some(table));
     }
 
     #[test]
@@ -220,7 +223,6 @@ mod tests {
     #[test]
     fn unused_table_takes_no_space() {
         assert!(Table::default().encode().is_empty());
-        assert!(!has_holds(&Table::of(1, []).encode()));
     }
 
     #[test]

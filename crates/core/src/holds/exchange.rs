@@ -6,10 +6,9 @@ use super::{
 };
 use crate::{
     id::{Name, NodeId},
-    rules,
     view::{
         View,
-        positions::{all, contains, each, select},
+        positions::{all, contains, each},
     },
 };
 use alloc::vec::Vec;
@@ -26,8 +25,6 @@ pub(super) struct Members {
     pub(super) view: View,
     /// The position of this node.
     pub(super) me: usize,
-    /// The positions of the members whose version has holds.
-    pub(super) storing: u64,
 }
 
 /// A message that waits for its replies.
@@ -41,22 +38,9 @@ pub(super) struct Exchange {
 }
 
 impl Members {
-    pub(super) fn new(view: View, me: usize) -> Self {
-        let mut members = Self { view, me, storing: 1 << me };
-        members.storing |= members.knowing(rules::HOLDS);
-        members
-    }
-
-    /// Returns the positions of the members that know these rules.
-    pub(super) fn knowing(&self, rules: u8) -> u64 {
-        let knows = |position: usize| rules::known_to(self.view.members[position].life) >= rules;
-        select(all(self.view.len()), knows)
-    }
-
-    /// Returns a member whose version has no holds (L12).
-    pub(super) fn old_member(&self) -> Option<&Name> {
-        let old = all(self.view.len()) & !self.storing;
-        each(old).next().map(|position| self.name(position))
+    /// Returns the positions of all members.
+    pub(super) fn all(&self) -> u64 {
+        all(self.view.len())
     }
 
     pub(super) fn name(&self, position: usize) -> &Name {
@@ -78,7 +62,7 @@ impl Members {
 impl Exchange {
     /// Sends a message to all other members.
     pub(super) fn begin(number: u64, body: Body, members: &Members, cx: &mut Cx<'_>) -> Self {
-        Self::among(members.storing, number, body, members, cx)
+        Self::among(members.all(), number, body, members, cx)
     }
 
     /// Like [`Self::begin`], with only these positions.
@@ -122,7 +106,7 @@ impl Exchange {
 
     /// Returns whether all members have replied. Only a mutation is content with a majority.
     pub(super) fn is_complete(&self, members: &Members, by_majority: bool) -> bool {
-        let replies = (members.storing & !self.awaited).count_ones() as usize;
+        let replies = (members.all() & !self.awaited).count_ones() as usize;
         self.has_all_replies() || (by_majority && replies >= members.view.majority())
     }
 }

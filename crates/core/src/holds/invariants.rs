@@ -19,7 +19,7 @@ impl Holds {
         }
 
         match &self.role {
-            Role::Member { members, is_wedged, .. } => {
+            Role::Member { members, is_wedged } => {
                 assert_eq!(self.applied.len(), members.view.len(), "each sender has a counter");
                 if !is_wedged {
                     self.check_progress();

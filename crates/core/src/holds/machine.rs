@@ -13,7 +13,7 @@ use super::{
     views::Restarted,
 };
 use crate::{
-    id::{Name, NodeId},
+    id::NodeId,
     protocol::{Context, Input, InputOf, Protocol},
     time::Time,
     tokenring::{LockName, Ticket},
@@ -45,8 +45,6 @@ pub struct Holds {
     /// The holds whose clients wait for an ordinary guard, with the lock and the ticket of the wait (L14).
     pub(super) returns: BTreeMap<HoldId, (LockName, Ticket)>,
     pub(super) notices: VecDeque<Notice>,
-    /// A node of an earlier version that asks to join (L12).
-    old_joiner: Option<Name>,
     /// Whether a member is lost, and the next view waits for slow transfers (L15).
     pub(super) is_stalled: bool,
     last_exchange: u64,
@@ -58,12 +56,7 @@ pub struct Holds {
 pub(super) enum Role {
     Outside,
     Restarted(Restarted),
-    /// `is_oversized` is set if the view began with more holds than earlier versions can skip.
-    Member {
-        members: Members,
-        is_wedged: bool,
-        is_oversized: bool,
-    },
+    Member { members: Members, is_wedged: bool },
 }
 
 /// A fact for another protocol of the stack. The stack passes all of them on before the next input.
@@ -83,8 +76,6 @@ pub(crate) enum Notice {
     NotHeld { lock: LockName, ticket: Ticket },
     /// [`Holds::attachment`] has changed.
     FinalTable,
-    /// The view should end.
-    ViewOutdated,
 }
 
 impl Role {
@@ -159,15 +150,11 @@ impl Holds {
         self.expiry.end_of(id)
     }
 
-    /// Returns why clients cannot take holds now. Unless that is [`Refusal::Outside`], running clients should
+    /// Returns why clients cannot take holds now. If that is [`Refusal::Stalled`], running clients should
     /// [return](Command::Return) theirs.
     pub fn obstacle(&self) -> Option<Refusal> {
         if self.role.members().is_none() {
             Some(Refusal::Outside)
-        } else if let Some(name) = self.old_member().or(self.old_joiner.as_ref()) {
-            Some(Refusal::OldMember(name.clone()))
-        } else if self.table.is_off() {
-            Some(Refusal::Off)
         } else if self.is_stalled {
             Some(Refusal::Stalled)
         } else {
@@ -191,7 +178,6 @@ impl Holds {
             applied: Vec::new(),
             returns: BTreeMap::new(),
             notices: VecDeque::new(),
-            old_joiner: None,
             is_stalled: false,
             last_exchange: 0,
             is_ticking: false,
@@ -210,20 +196,6 @@ impl Holds {
 
     pub(crate) fn next_notice(&mut self) -> Option<Notice> {
         self.notices.pop_front()
-    }
-
-    pub(crate) fn old_joiner(&self) -> Option<&Name> {
-        self.old_joiner.as_ref()
-    }
-
-    /// Notes the node of an earlier version that asks to join. Clients return their holds for it (L12).
-    pub(crate) fn set_old_joiner(&mut self, joiner: Option<Name>, cx: &mut Cx<'_>) {
-        if let Some(name) = &joiner
-            && !self.table.is_empty()
-        {
-            cx.emit(Event::JoinerWaits(name.clone()));
-        }
-        self.old_joiner = joiner;
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
@@ -256,16 +228,6 @@ impl Holds {
         }
     }
 
-    /// Returns a member whose version has no holds (L12).
-    pub(super) fn old_member(&self) -> Option<&Name> {
-        // Such a member takes no part in exchanges. If a take succeeded beside it, the client would
-        // release its guard, and that member would get the token and grant the lock.
-        if self.omits(Mutation::TakenBesideOld) {
-            return None;
-        }
-        self.role.members()?.old_member()
-    }
-
     pub(super) fn next_exchange(&mut self) -> u64 {
         self.last_exchange += 1;
         self.last_exchange
@@ -288,7 +250,6 @@ impl Holds {
             self.advance_requests(&members, cx);
             self.advance_renewals(&members, cx);
             self.save(cx);
-            self.shrink_view();
             self.set_timers(cx);
         }
 
@@ -338,9 +299,7 @@ impl Holds {
                 let only = Some(fences.into_iter().collect());
                 self.request(ticket, Request::Break { lock, by, only, broken: Vec::new() }, cx);
             }
-            Command::Switch { ticket, is_on } => {
-                self.request(ticket, Request::Switch { is_on }, cx);
-            }
+            Command::Switch { .. } => {}
             Command::Return { ticket, lock, id } => self.on_return(ticket, lock, id),
             Command::Cancel(ticket) => {
                 self.cancel_request(ticket);

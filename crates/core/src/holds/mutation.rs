@@ -1,4 +1,4 @@
-//! The rules of holds that the simulator can leave out. See [`crate::mutation`], whose enum cannot grow.
+//! The rules of holds that the simulator can leave out. See [`crate::mutation`].
 
 /// A rule of holds that can be left out, with [`Stack::omit`](crate::stack::Stack::omit).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,10 +30,6 @@ pub enum Mutation {
     NewcomerExpires,
     /// L11: a member replies before a change is on its disk.
     RepliesBeforeSave,
-    /// L12: clients take holds beside a member of an earlier version.
-    TakenBesideOld,
-    /// L12: a node of an earlier version is admitted while holds exist.
-    AdmitsOld,
     /// L13: a restarted proposer uses only its own disk.
     TrustsOwnDisk,
     /// L14: a client gets a guard in place of a hold that is no longer held.
@@ -58,8 +54,6 @@ impl Mutation {
         Self::NewcomerWithoutTable,
         Self::NewcomerExpires,
         Self::RepliesBeforeSave,
-        Self::TakenBesideOld,
-        Self::AdmitsOld,
         Self::TrustsOwnDisk,
         Self::ReturnsClosed,
         Self::KeepsFullTimers,

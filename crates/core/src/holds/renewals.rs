@@ -145,12 +145,7 @@ impl Holds {
         // then close and end the hold before that deadline.
         let by_majority = self.omits(Mutation::RenewedByMajority);
         let is_complete = |batch: &mut Batch| batch.exchange.is_complete(members, by_majority);
-        let Some(mut batch) = self.renewals.batch.take_if(is_complete) else { return };
-
-        // A member of an earlier version would grant these locks (L12).
-        if self.old_member().is_some() {
-            batch.accepted.clear();
-        }
+        let Some(batch) = self.renewals.batch.take_if(is_complete) else { return };
 
         for (ticket, ids) in batch.requests {
             let results = ids.iter().map(|id| self.renewal_of(*id, batch.accepted.contains(id)));

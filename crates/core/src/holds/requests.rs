@@ -1,4 +1,4 @@
-//! The takes, releases, breaks and switches that this member was asked for.
+//! The takes, releases and breaks that this member was asked for.
 //!
 //! One exchange is under way at a time, and the next one carries all requests that have waited meanwhile. Even a
 //! request that changes nothing waits for an exchange: the table of an excluded member is out of date.
@@ -58,9 +58,6 @@ pub(super) enum Request {
         only: Option<BTreeSet<u64>>,
         broken: Vec<Hold>,
     },
-    Switch {
-        is_on: bool,
-    },
 }
 
 /// The requests of the exchange that is under way, and the replies so far.
@@ -71,8 +68,6 @@ pub(super) struct Batch {
     /// The holds that some member lacks, although it was asked to add or to break them.
     refused: BTreeSet<HoldId>,
     without_disk: Option<Name>,
-    /// The largest number of holds at a member.
-    holds: u64,
 }
 
 impl Requests {
@@ -154,7 +149,7 @@ impl Holds {
     }
 
     pub(super) fn on_changed(&mut self, from: usize, reply: Body) {
-        let Body::Changed { number, refused, has_disk, holds } = reply else { return };
+        let Body::Changed { number, refused, has_disk, .. } = reply else { return };
         let Some(members) = self.role.members() else { return };
         let Some(batch) = &mut self.requests.batch else { return };
         if !batch.exchange.on_reply(from, number) {
@@ -162,7 +157,6 @@ impl Holds {
         }
 
         batch.refused.extend(refused.into_iter().take(BATCH_MAX));
-        batch.holds = batch.holds.max(holds);
         if !has_disk {
             batch.without_disk = Some(members.name(from).clone());
         }
@@ -257,7 +251,6 @@ impl Holds {
             requests,
             refused: BTreeSet::new(),
             without_disk: None,
-            holds: 0,
         });
         self.on_changes(members.me, number, &changes, cx);
     }
@@ -294,18 +287,7 @@ impl Holds {
                 let ids = broken.iter().map(|hold| hold.id).filter(|id| self.table.contains(*id));
                 Ok(Some(Change::Break { ids: ids.collect(), by: by.clone() }))
             }
-            Request::Switch { is_on } => self.prepare_switch(*is_on).map(Some),
         }
-    }
-
-    fn prepare_switch(&self, is_on: bool) -> Result<Change, Refusal> {
-        let is_in_the_way = |hold: &&Hold| hold.terms.is_detached && hold.state != State::Closed;
-        if !is_on && let Some(hold) = self.table.holds().find(is_in_the_way) {
-            return Err(Refusal::Detached(hold.lock.clone()));
-        }
-
-        let has_to_change = self.table.is_off() == is_on;
-        Ok(Change::Switch(self.table.switches.saturating_add(has_to_change.into())))
     }
 
     fn finish_batch(&mut self, mut batch: Batch, members: &Members, cx: &mut Cx<'_>) {
@@ -332,9 +314,6 @@ impl Holds {
                     self.requests.waiting.insert(ticket, request);
                 }
                 Request::Break { broken, .. } => answer(ticket, Answer::Broken(broken), cx),
-                Request::Switch { .. } => {
-                    answer(ticket, Answer::Switched { remaining: batch.holds }, cx);
-                }
             }
         }
     }

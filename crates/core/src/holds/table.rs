@@ -16,13 +16,11 @@ pub(super) struct Table {
     by_lock: BTreeSet<(LockName, HoldId)>,
     /// The sum of [`Hold::size`].
     bytes: usize,
-    /// How often holds were turned off or on. They are off while this is odd.
-    pub(super) switches: u64,
 }
 
 impl Table {
-    pub(super) fn of(switches: u64, holds: impl IntoIterator<Item = Hold>) -> Self {
-        let mut table = Self { switches, ..Self::default() };
+    pub(super) fn of(holds: impl IntoIterator<Item = Hold>) -> Self {
+        let mut table = Self::default();
         for hold in holds {
             table.insert(hold);
         }
@@ -35,10 +33,6 @@ impl Table {
 
     pub(super) fn is_empty(&self) -> bool {
         self.holds.is_empty()
-    }
-
-    pub(super) fn is_off(&self) -> bool {
-        self.switches % 2 == 1
     }
 
     pub(super) fn get(&self, id: HoldId) -> Option<&Hold> {
@@ -117,7 +111,6 @@ impl Table {
         let own: BTreeSet<HoldId> = self.holds.keys().copied().collect();
         let theirs: BTreeSet<HoldId> = other.holds.keys().copied().collect();
 
-        self.switches = self.switches.max(other.switches);
         for hold in other.holds.into_values() {
             self.advance(hold.id, hold.state.clone());
             self.insert(hold);

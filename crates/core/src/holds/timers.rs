@@ -10,18 +10,17 @@ use super::{
     mutation::Mutation,
     types::Body,
 };
-use crate::{rules, time::Time};
+use crate::time::Time;
 use core::time::Duration;
 
 impl Holds {
     /// Asks the other members for their timers, if some of the own ones are only estimates.
     pub(super) fn ask_for_timers(&mut self, members: &Members, cx: &mut Cx<'_>) {
-        let knowing = members.knowing(rules::HOLD_TIMERS);
-        let others = knowing & !(1 << members.me);
+        let others = members.all() & !(1 << members.me);
 
         // Suppose a holder with a ttl of one day has died, and each member restarts twice a day. If
         // each began a full timer and kept it, no timer would ever run out.
-        let can_ask = others != 0 && others != knowing && !self.omits(Mutation::KeepsFullTimers);
+        let can_ask = others != 0 && !self.omits(Mutation::KeepsFullTimers);
 
         if can_ask && self.expiry.has_estimates() {
             let number = self.next_exchange();

@@ -42,7 +42,7 @@ pub enum Body {
         refused: Vec<HoldId>,
         /// Whether the member keeps its holds across a restart.
         has_disk: bool,
-        /// The number of holds that the member has now.
+        /// The number of holds that the member has now. It is never read, but recordings have it.
         holds: u64,
     },
     /// Restarts the timers of holds (L3).
@@ -100,7 +100,7 @@ pub enum Change {
     Close(HoldId),
     /// Removes a hold that all members have closed (L6).
     End(HoldId),
-    /// Turns holds off if the number is odd, and on otherwise. The largest number counts.
+    /// Has no effect. Only recordings have this.
     Switch(u64),
 }
 
@@ -168,7 +168,7 @@ pub enum Command {
         /// The person who breaks the lock. The holders learn this.
         by: Note,
     },
-    /// Turn holds on or off for the whole group, answered by [`Answer::Switched`].
+    /// Has no effect. Only recordings have this.
     Switch {
         /// The number of this request.
         ticket: Ticket,
@@ -222,8 +222,6 @@ pub enum Event {
     },
     /// For the driver: make this durable, after all earlier saves, and answer with [`Command::Saved`].
     Save(Box<Save>),
-    /// A node of an earlier version wants to join, and has to wait until all holds have ended (L12).
-    JoinerWaits(Name),
 }
 
 /// The result of a request.
@@ -239,11 +237,6 @@ pub enum Answer {
     Released,
     /// These holds can no longer be renewed. Their states are those before the request.
     Broken(Vec<Hold>),
-    /// All members know whether holds are on.
-    Switched {
-        /// The largest number of holds that a member has. If it is 0, no disk has one either.
-        remaining: u64,
-    },
     /// The request has failed.
     Refused(Refusal),
 }
@@ -270,10 +263,6 @@ pub enum Renewal {
 pub enum Refusal {
     /// This node is not a member of a view. A request that was under way may still take effect.
     Outside,
-    /// This member, or this node that asks to join, runs a version without holds (L12).
-    OldMember(Name),
-    /// Holds are turned off.
-    Off,
     /// The hold needs a disk at every member, and this one has none (L11).
     NoDisk(Name),
     /// The table is full, or too many requests wait.
@@ -290,8 +279,6 @@ pub enum Refusal {
     OtherLock(LockName),
     /// The hold belongs to a running process on this machine, which has to stop first.
     Running(Name),
-    /// This lock has a detached hold, which cannot become an ordinary lock.
-    Detached(LockName),
     /// A member is lost, and the next view waits for slow transfers (L15).
     Stalled,
     /// Another hold has the id that the caller has chosen.

@@ -19,14 +19,11 @@ use crate::{
     time::Time,
     view::{
         Value, View,
-        positions::{all, contains, select},
+        positions::{contains, select},
     },
 };
 use alloc::{vec, vec::Vec};
 use core::mem;
-
-/// Earlier versions reject a value with more additional data than this, in bytes.
-const EARLIER_BYTES_MAX: usize = 64 << 10;
 
 /// A restarted member, which only takes part in ending its view (V6).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -39,7 +36,7 @@ pub(super) struct Restarted {
 }
 
 /// Returns the stored form of the table with which a view begins.
-pub(super) fn table_of(value: &Value) -> &[u8] {
+fn table_of(value: &Value) -> &[u8] {
     Branch::additions(&value.later)
 }
 
@@ -59,17 +56,12 @@ pub(crate) fn has_valid_table(value: &Value) -> bool {
     Table::decode(table_of(value)).is_some()
 }
 
-/// Returns whether the table makes a value too large for earlier versions.
-pub(super) fn is_oversized(later: &[u8]) -> bool {
-    later.len() > EARLIER_BYTES_MAX
-}
-
 impl Holds {
     /// Begins a view with the [`Value::later`] of its decision. `joins` is set if this instance was not a member of
     /// the view before.
     pub(crate) fn install(&mut self, view: &View, later: &[u8], joins: bool, cx: &mut Cx<'_>) {
         let Some(me) = view.position(self.me) else { return };
-        let members = Members::new(view.clone(), me);
+        let members = Members { view: view.clone(), me };
 
         // Every member starts from the decided table (L9). Suppose C joins after a take is
         // complete. No exchange repeats that take, so with an empty table C would grant the lock as
@@ -78,18 +70,10 @@ impl Holds {
         if joins && self.omits(Mutation::NewcomerWithoutTable) {
             table = Table::default();
         }
-        if members.old_member().is_some() {
-            // That member keeps holds off, and they return with its upgrade.
-            table.switches = 0;
-        }
 
         self.end_view();
         self.applied = vec![0; members.view.len()];
-        self.role = Role::Member {
-            members: members.clone(),
-            is_wedged: false,
-            is_oversized: is_oversized(later),
-        };
+        self.role = Role::Member { members: members.clone(), is_wedged: false };
         self.replace_table(table, joins, cx.now());
         self.continue_closing(joins);
         self.ask_for_timers(&members, cx);
@@ -120,15 +104,14 @@ impl Holds {
         self.leave_view(cx);
         let Some(me) = value.view.position(self.me) else { return };
 
-        let members = Members::new(value.view.clone(), me);
+        let members = Members { view: value.view.clone(), me };
         let table = Table::decode(table_of(value)).unwrap_or_default();
 
         // The own disk may be an old copy (L13). Suppose A is restored from a backup that predates
         // a take, and proposes the next view. Its table would replace B's, and free a lock whose
-        // holder still runs. So A asks the others first, unless the view has a member of an earlier
-        // version: no take can succeed there.
-        let needs_others = members.old_member().is_none() && !self.omits(Mutation::TrustsOwnDisk);
-        let missing = if needs_others { all(members.view.len()) & !(1 << me) } else { 0 };
+        // holder still runs. So A asks the others first.
+        let needs_others = !self.omits(Mutation::TrustsOwnDisk);
+        let missing = if needs_others { members.all() & !(1 << me) } else { 0 };
         self.role = Role::Restarted(Restarted { members, table, missing });
     }
 
@@ -136,14 +119,6 @@ impl Holds {
     pub(crate) fn attachment(&self) -> Option<Attachment> {
         let (table, missing) = self.final_table()?;
         Some(Attachment { table: table.encode(), missing })
-    }
-
-    /// Returns whether a node of an earlier version must stay out of the next view (L12).
-    pub(crate) fn excludes_old_nodes(&self) -> bool {
-        // Such a node skips the table in the decided value. Once admitted, it would request the
-        // token of a held lock, and grant it.
-        let table = self.final_table().map_or(&self.table, |(table, _)| table);
-        !table.is_empty() && !self.omits(Mutation::AdmitsOld)
     }
 
     /// Asks the members at these positions for their tables, or only one of them (L13).
@@ -170,7 +145,7 @@ impl Holds {
         if let Role::Restarted(restarted) = &mut self.role
             && restarted.members.view.number == saved.view
         {
-            restarted.table = Table::of(saved.switches, saved.holds.into_values());
+            restarted.table = Table::of(saved.holds.into_values());
             self.notices.push_back(Notice::FinalTable);
         }
     }
@@ -198,17 +173,6 @@ impl Holds {
             restarted.missing &= !(1 << from);
         }
         self.notices.push_back(Notice::FinalTable);
-    }
-
-    /// Asks for a new view when the holds of an oversized one have ended. Earlier versions can read the new one.
-    pub(super) fn shrink_view(&mut self) {
-        if let Role::Member { members, is_oversized, .. } = &mut self.role
-            && members.me == 0
-            && self.table.is_empty()
-            && mem::take(is_oversized)
-        {
-            self.notices.push_back(Notice::ViewOutdated);
-        }
     }
 
     /// Returns the table with which the view ends here, and the positions whose tables it lacks.

@@ -1,6 +1,5 @@
 //! The record of a job, and when the job is due.
 
-use super::table::Entry;
 use crate::{id::Name, tokenring::LockName};
 use core::time::Duration;
 
@@ -65,14 +64,6 @@ impl Call {
         self.time_ms.saturating_add(self.pause_ms())
     }
 
-    /// Returns whether the job is due for this call after a success that was called at this time (J1).
-    ///
-    /// A success that lies equally far in the future comes from a wrong clock, and must not stop
-    /// the job.
-    pub fn is_due_after(&self, success_ms: u64) -> bool {
-        self.time_ms.abs_diff(success_ms) >= self.pause_ms()
-    }
-
     /// Nine tenths of the period leave room for clocks that differ, and for summer time.
     fn pause_ms(&self) -> u64 {
         self.period_ms - self.period_ms / 10
@@ -83,42 +74,5 @@ impl Record {
     /// Creates the record of a job that has never run.
     pub fn new(lock: LockName) -> Self {
         Self { lock, last: None, success: None, forgotten: 0 }
-    }
-
-    /// Returns the number for a change by the holder with this fence.
-    pub(super) fn next_number(&self, fence: u64) -> u64 {
-        let newest = self.last.as_ref().map_or(self.forgotten, |run| run.number);
-        fence.max(newest.saturating_add(1))
-    }
-
-    fn runs(&self) -> impl Iterator<Item = &Run> {
-        self.last.iter().chain(&self.success)
-    }
-}
-
-impl Entry for Record {
-    fn empty(name: LockName) -> Self {
-        Self::new(name)
-    }
-
-    fn name(&self) -> &LockName {
-        &self.lock
-    }
-
-    fn merge(&mut self, other: Self) {
-        let forgotten = self.forgotten.max(other.forgotten);
-        let counts = |run: &Run| run.number > forgotten;
-
-        self.last = self.last.take().max(other.last).filter(counts);
-        self.success = self.success.take().max(other.success).filter(counts);
-        self.forgotten = forgotten;
-    }
-
-    fn expiry_ms(&self) -> u64 {
-        self.runs().map(|run| run.call.next_due_ms()).max().unwrap_or(0)
-    }
-
-    fn check_invariants(&self) {
-        assert!(self.runs().all(|run| run.number > self.forgotten), "no run is forgotten");
     }
 }

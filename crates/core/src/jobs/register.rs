@@ -6,12 +6,10 @@
 use super::{
     disk::{Disk, Save},
     table::{Entry, Table},
-    types::Timer,
 };
 use crate::{
     id::NodeId,
     protocol::{Context, Protocol},
-    rules,
     time::Time,
     tokenring::{LockName, Ticket},
     view::{Member, View},
@@ -30,6 +28,14 @@ const SURVEY: u64 = 1 << 62;
 const KEEP: u64 = SURVEY + 1;
 /// Hand-offs use the numbers from here on.
 const KEEP_END: u64 = 1 << 63;
+
+/// The timer of jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Timer {
+    /// Repeat messages that have no reply.
+    Repeat,
+}
 
 /// A protocol that keeps its records in a register.
 pub(crate) trait Owner: Protocol<Timer = Timer> + Sized {
@@ -339,12 +345,8 @@ impl<P: Owner> Register<P> {
         }
         self.deferred.remove(&(to, exchange));
 
-        // A hand-off has no caller to tell, and an earlier version would not recognize the reply.
-        let understands =
-            |it: &Member| it.id == to && rules::known_to(it.life) >= rules::SAVED_JOBS;
-        let tells = save == Some(Save::Failed)
-            && (1..UNSAVED).contains(&exchange)
-            && self.others().any(understands);
+        // A hand-off has no caller to tell.
+        let tells = save == Some(Save::Failed) && (1..UNSAVED).contains(&exchange);
         let exchange = if tells { exchange | UNSAVED } else { exchange };
 
         let records = request.records.iter().filter_map(|theirs| self.correction(theirs)).collect();
@@ -452,10 +454,10 @@ impl<P: Owner> Register<P> {
         cx.send_many(&to.into(), P::message(batch));
     }
 
-    /// Returns the other members that store records.
+    /// Returns the other members.
     fn others(&self) -> impl Iterator<Item = &Member> {
         let members = self.view.iter().flat_map(|view| view.members.iter());
-        members.filter(|it| it.id != self.me && rules::known_to(it.life) >= rules::JOBS)
+        members.filter(|it| it.id != self.me)
     }
 
     fn other_ids(&self) -> Vec<NodeId> {
@@ -493,14 +495,14 @@ impl<P: Owner> Register<P> {
 mod tests {
     use super::*;
     use crate::{
-        jobs::Jobs,
+        scheduler::Scheduler,
         testing::{id, view},
     };
 
     #[test]
     #[should_panic(expected = "messages without a reply are repeated")]
     fn hand_off_without_timer_is_detected() {
-        let mut register = Register::<Jobs>::new(id(0));
+        let mut register = Register::<Scheduler>::new(id(0));
         register.view = Some(view(1, 2));
         register.hand_off = HandOff::to(vec![id(1)]);
 

@@ -27,9 +27,7 @@ pub(crate) trait Entry: Clone + Debug + Eq + Hash {
     fn expiry_ms(&self) -> u64;
 
     /// Returns whether a full table drops another record for this one.
-    fn displaces(&self, _: &Self) -> bool {
-        true
-    }
+    fn displaces(&self, other: &Self) -> bool;
 
     /// Panics if the record is inconsistent.
     fn check_invariants(&self);

@@ -15,8 +15,7 @@ const PATIENCE_IN_VIEW: Duration = Duration::from_secs(3);
 /// How long a node outside a view looks for a donor at least. It may not have reached all members.
 const DONOR_SEARCH: Duration = Duration::from_secs(3);
 
-/// The requested position in an empty chunk that announces a large one. No node requests it, so
-/// earlier versions ignore such a chunk.
+/// The requested position in an empty chunk that announces a large one. No node requests it.
 pub(super) const ANNOUNCEMENT: u64 = 0;
 
 /// How long a source keeps its turn after an announcement. It answers each request with another one.

@@ -14,8 +14,7 @@ use crate::{
     id::NodeId,
     mutation::RestartMutation,
     protocol::{Context, Input, InputOf, Protocol},
-    rules,
-    view::{Member, Saved, View},
+    view::{Saved, View},
 };
 
 impl Protocol for Multicast {
@@ -219,8 +218,7 @@ impl Multicast {
         // After a loss, the survivors first catch up with each other (T12). Suppose C has delivered
         // up to position 7, and D up to 5. If each skipped to the cut at once, D would report 6 and
         // 7 as lost, although C has applied them and could supply them.
-        let shares = all_newcomers_know(view, rules::KEPT_ORDER)
-            && !cx.omits(RestartMutation::KeepsOwnOrder);
+        let shares = has_only_newcomers(view) && !cx.omits(RestartMutation::KeepsOwnOrder);
         let has_source = view.len() > 1 && (shares || !cut.lost);
         if !has_source && order.position < cut.position {
             order.miss(cut.position + 1, cx);
@@ -235,7 +233,7 @@ impl Multicast {
         let sources = member.others.to_vec();
         self.catch_up_to(Some(cut.position), sources, cx);
         if let Some(catch_up) = &mut self.catch_up
-            && all_newcomers_know(view, rules::COMMON_GAPS)
+            && has_only_newcomers(view)
         {
             catch_up.view_of_newcomers = Some(view.number);
             catch_up.follows_loss = cut.lost;
@@ -406,8 +404,6 @@ impl Multicast {
     }
 }
 
-/// Whether all members of `view` are newcomers, and know these rules.
-fn all_newcomers_know(view: &View, wanted: u8) -> bool {
-    let knows_rule = |member: &Member| rules::known_to(member.life) >= wanted;
-    view.members.iter().all(|member| member.is_new(view.number) && knows_rule(member))
+fn has_only_newcomers(view: &View) -> bool {
+    view.members.iter().all(|member| member.is_new(view.number))
 }

@@ -129,7 +129,7 @@ fn record(run: &Run) -> (Vec<u8>, Vec<usize>, u64) {
 }
 
 /// Reads as many entries as possible, and returns them with their length.
-fn read(bytes: &[u8]) -> Result<(Vec<StackEntry>, usize), Error> {
+fn read(bytes: &[u8]) -> Result<(Vec<Entry>, usize), Error> {
     let mut entries = Vec::new();
     let Some((read, mut at)) = header(bytes)? else { return Ok((entries, 0)) };
     assert_eq!(read, some_header());
@@ -143,7 +143,7 @@ fn read(bytes: &[u8]) -> Result<(Vec<StackEntry>, usize), Error> {
 }
 
 /// Whether the trace hashes of these entries, with these effects, are the recorded ones.
-fn has_recorded_hashes(entries: &[StackEntry], run: &Run) -> bool {
+fn has_recorded_hashes(entries: &[Entry], run: &Run) -> bool {
     let mut hash = 0;
     entries.iter().zip(run).all(|(entry, (_, _, effects))| {
         let follows = entry.follows(hash);

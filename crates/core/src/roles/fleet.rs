@@ -3,7 +3,7 @@
 use super::{
     places::Places,
     plan::{Plan, Voter},
-    storage::{knows_departures, knows_roles, storage_of},
+    storage::storage_of,
 };
 use crate::{
     gossip::{Gossip, Member, MemberState},
@@ -46,10 +46,9 @@ impl<'a> Fleet<'a> {
         self.unlisted(plan).any(|member| plan.accepts(member.life))
     }
 
-    /// Whether an observer could take the group over from its last member.
+    /// Whether an observer could take the group over from its last member, if need be with less storage (R8).
     pub(super) fn has_last_resort(self, plan: &Plan, places: &Places) -> bool {
-        self.unlisted(plan)
-            .any(|it| plan.accepts_at_last(it.life) && places.accepts_successor(it.life))
+        self.unlisted(plan).any(|it| places.accepts_successor(it.life))
     }
 
     /// The nodes that would take the place of a member that is about to stop.
@@ -58,7 +57,7 @@ impl<'a> Fleet<'a> {
         plan: &Plan,
         places: &Places,
     ) -> impl Iterator<Item = &'a Member> {
-        self.outsiders(plan, places).filter(|it| plan.accepts(it.life) && knows_departures(it.life))
+        self.outsiders(plan, places).filter(|it| plan.accepts(it.life))
     }
 
     /// The nodes outside the plan that could continue the group.
@@ -85,16 +84,6 @@ impl<'a> Fleet<'a> {
         self.0.live_group().filter(|it| is_automatic(it) && !plan.lists(&it.name, it.life))
     }
 
-    /// Whether a node of an earlier version takes part in a group. It sends no plans.
-    pub(super) fn has_old_member(self) -> bool {
-        self.0.live_group().any(|member| member.is_announced() && !knows_roles(member.life))
-    }
-
-    /// Whether an automatic node apart from this one does not take part in a group.
-    pub(super) fn has_observer(self, own: &Name) -> bool {
-        self.0.members().any(|it| is_automatic(it) && !it.in_group && it.name != *own)
-    }
-
     /// The nodes that take part in a group, apart from these.
     pub(super) fn members_but(self, listed: &[Name]) -> impl Iterator<Item = NodeId> {
         self.0
@@ -103,10 +92,9 @@ impl<'a> Fleet<'a> {
             .map(|member| member.name.id())
     }
 
-    /// Whether a peer may need this plan: it understands plans, and cannot read all of it from its own view.
+    /// Whether a peer may need this plan, because its own view does not have it.
     pub(super) fn may_need(self, peer: NodeId, plan: &Plan) -> bool {
-        let lacks = |it: &Member| plan.size_age > 0 || !plan.lists(&it.name, it.life);
-        let needs = |it: &Member| knows_roles(it.life) && lacks(it);
+        let needs = |it: &Member| !plan.lists(&it.name, it.life);
         self.0.member(peer).filter(|member| member.is_announced()).is_none_or(needs)
     }
 
@@ -127,26 +115,6 @@ impl<'a> Fleet<'a> {
     /// The live automatic nodes whose names are not in the plan.
     fn unlisted(self, plan: &Plan) -> impl Iterator<Item = &'a Member> {
         self.0.members().filter(|member| is_automatic(member) && plan.voter(&member.name).is_none())
-    }
-
-    /// Returns what is left of a plan if only members of earlier versions remain. They send no further plans.
-    pub(super) fn remains_of(self, plan: &Plan, own: &Name) -> Option<Plan> {
-        // A node that has started since has no records of the dead.
-        let runs = |voter: &&Voter| {
-            // After its clock was set back, the next instance of a voter has a smaller id. Such a record may also be
-            // out of date, unless it is that of an observer, or of this node.
-            let is_replaced = |known: &Member| {
-                known.life != voter.instance && (!known.in_group || known.name == *own)
-            };
-            let known = self.0.member(voter.name.id());
-            known.is_some_and(|known| !is_replaced(known)) && !self.has_ended(voter)
-        };
-
-        let remaining = plan.voters.iter().filter(runs);
-        if remaining.clone().any(Voter::knows_roles) || !self.has_old_member() {
-            return None;
-        }
-        Some(plan.with_voters(remaining.cloned().collect()))
     }
 
     fn has_ended(self, voter: &Voter) -> bool {

@@ -7,7 +7,7 @@ use super::{
     absent::Absent,
     leavers::Leavers,
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
-    storage::{Storage, knows_roles, knows_witnesses, lacks_disk, storage_of},
+    storage::{Storage, announces_retirement, lacks_disk, storage_of},
 };
 use crate::{
     branch::Branch,
@@ -24,10 +24,6 @@ const PLAN_MARK: &[u8] = b"plan";
 /// What a member knows about the next view, beyond the value of the current one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Places {
-    /// The size in the last plan. It applies if a proposer of an earlier version has dropped the size.
-    pub(super) last_size: Option<usize>,
-    /// The last view whose value had that size.
-    pub(super) sized_in: u64,
     /// The size that an operator has asked this member for.
     pub(super) wanted_size: Option<usize>,
     /// The zones of this node and of its peers.
@@ -42,26 +38,9 @@ pub(crate) struct Places {
     pub(crate) wants_no_place: bool,
     /// The storage that a successor needs, while the last members with disks stop (R11).
     pub(super) kept_storage: Option<Storage>,
-    /// Whether the rules of this node precede roles. Like those versions, it then drops the size.
-    ignores_size: bool,
-    /// Whether they precede witnesses, so that it drops the absent members.
-    ignores_absent: bool,
 }
 
 impl Places {
-    pub(crate) fn of(instance: InstanceId) -> Self {
-        Self {
-            ignores_size: !knows_roles(instance),
-            ignores_absent: !knows_witnesses(instance),
-            ..Self::default()
-        }
-    }
-
-    /// Returns the absent members of a value, as far as this node knows them.
-    pub(crate) fn absent(&self, value: &Value) -> Absent {
-        if self.ignores_absent { Absent::default() } else { Absent::of(value) }
-    }
-
     /// Returns the absent members of the view `next`, without a witness. `departed` has the members that it leaves out.
     pub(crate) fn next_absent<'a>(
         &self,
@@ -69,8 +48,8 @@ impl Places {
         departed: impl Iterator<Item = &'a Member>,
         (old, next): (&View, &View),
     ) -> Absent {
-        // An earlier version would not say so if it left for good.
-        let expected = departed.filter(|it| !self.ignores_absent && knows_witnesses(it.life));
+        // Suppose C has left for good without saying so. As the witness, it would be awaited for ever.
+        let expected = departed.filter(|it| announces_retirement(it.life));
         let departed = expected.map(|it| Voter::new(it.name.clone(), it.life, None)).collect();
 
         let places = self.next(current, members_of(next)).places();
@@ -85,25 +64,6 @@ impl Places {
     /// Returns whether a member has to go, so that the view stays on disks.
     pub(crate) fn excludes(&self, instance: InstanceId) -> bool {
         self.kept_storage.is_some() && lacks_disk(instance)
-    }
-
-    /// Returns the plan of a value.
-    pub(crate) fn plan(&self, group_id: u64, value: &Value) -> Plan {
-        let view = &value.view;
-        let stored = decode(&mut holds::after_table(value), view.len());
-        let (size, zones) = stored.filter(|_| !self.ignores_size).unzip();
-
-        let mut zones = zones.into_iter().flatten();
-        let voter = |it: &Member| Voter::new(it.name.clone(), it.life, zones.next().flatten());
-        let voters = view.members.iter().map(voter).collect();
-
-        let size = size.or_else(|| is_created_automatically(view).then_some(SIZE_DEFAULT));
-        let origin = Branch::of(group_id, value).origin;
-        let plan = Plan::new(group_id, origin, view.number, size.or(self.last_size), voters);
-
-        let is_remembered = size.is_none() && self.last_size.is_some();
-        let size_age = if is_remembered { view.number.saturating_sub(self.sized_in) } else { 0 };
-        Plan { size_age, absent: self.absent(value), ..plan }
     }
 
     /// Returns the joiners that the next view admits beside the members that stay, the best first.
@@ -148,6 +108,24 @@ impl Places {
         let listed = current.voter(name).filter(|voter| voter.instance == instance);
         let zone = self.zones.get(&name.id()).or_else(|| listed?.zone.as_ref());
         Voter::new(name.clone(), instance, zone.cloned())
+    }
+}
+
+impl Plan {
+    /// Returns the plan of a value.
+    pub(crate) fn of(group_id: u64, value: &Value) -> Self {
+        let view = &value.view;
+        let stored = decode(&mut holds::after_table(value), view.len());
+        let (size, zones) = stored.unzip();
+
+        let mut zones = zones.into_iter().flatten();
+        let voter = |it: &Member| Voter::new(it.name.clone(), it.life, zones.next().flatten());
+        let voters = view.members.iter().map(voter).collect();
+
+        let size = size.or_else(|| is_created_automatically(view).then_some(SIZE_DEFAULT));
+        let origin = Branch::of(group_id, value).origin;
+        let plan = Self::new(group_id, origin, view.number, size, voters);
+        Self { absent: Absent::of(value), ..plan }
     }
 }
 

@@ -2,11 +2,10 @@
 
 use super::{
     absent::Absent,
-    storage::{Storage, knows_departures, knows_roles, lacks_disk, storage_of},
+    storage::{Storage, lacks_disk, storage_of},
 };
 use crate::{
     id::{InstanceId, Name},
-    rules,
     view::MEMBERS_MAX,
 };
 use alloc::vec::Vec;
@@ -34,9 +33,9 @@ pub struct Plan {
     pub size: Option<usize>,
     /// The members, in the order of the view.
     pub voters: Vec<Voter>,
-    /// For how many views the members have only remembered the size, because proposers of an earlier version dropped it.
-    pub size_age: u64,
-    /// The former members whose places are empty. Proposers of version 0.1.4 and earlier forget them.
+    /// Always 0, and never read. Recordings have this field.
+    pub(super) size_age: u64,
+    /// The former members whose places are empty.
     #[cfg_attr(feature = "serde", serde(default))]
     #[doc(hidden)]
     pub absent: Absent,
@@ -70,10 +69,6 @@ impl Voter {
 
     pub(super) fn is_automatic(&self) -> bool {
         storage_of(self.instance).is_some()
-    }
-
-    pub(super) fn knows_roles(&self) -> bool {
-        knows_roles(self.instance)
     }
 }
 
@@ -153,7 +148,7 @@ impl Plan {
     /// Returns whether a full view would be better with this node in place of a member (R6).
     pub fn gains_from(&self, candidate: &Voter) -> bool {
         let is_full = self.voters.len() == self.places() && self.voters.len() < MEMBERS_MAX;
-        if !is_full || !self.keeps_zones() || !self.accepts(candidate.instance) {
+        if !is_full || self.size.is_none() || !self.accepts(candidate.instance) {
             return false;
         }
 
@@ -186,31 +181,9 @@ impl Plan {
         self.voters.split_off(staying)
     }
 
-    /// Returns whether every proposer stores the zones. Otherwise, each replacement could call for another one.
-    pub(super) fn keeps_zones(&self) -> bool {
-        self.size.is_some() && self.voters.iter().all(Voter::knows_roles)
-    }
-
-    /// Returns whether all members can hand over their places and stop together (R10, R11).
-    pub(super) fn knows_departures(&self) -> bool {
-        self.voters.iter().all(|voter| knows_departures(voter.instance))
-    }
-
     /// Returns whether no member is known to lack a data directory.
     pub(super) fn survives_restart(&self) -> bool {
         self.voters.iter().all(|voter| !lacks_disk(voter.instance))
-    }
-
-    /// Returns whether every member would report its own stalls (V15).
-    pub(super) fn measures_stalls(&self) -> bool {
-        let known = rules::known_to_all(self.voters.iter().map(|voter| voter.instance));
-        known >= rules::FITNESS && self.survives_restart()
-    }
-
-    /// Returns whether this instance can take the group over from its last member, if need be with less storage (R8).
-    pub(super) fn accepts_at_last(&self, instance: InstanceId) -> bool {
-        let is_able = storage_of(instance).is_some() && knows_departures(instance);
-        self.accepts(instance) || (is_able && self.knows_departures())
     }
 
     /// Returns whether another zone has fewer members than this one.

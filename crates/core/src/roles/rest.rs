@@ -8,7 +8,6 @@ use super::{
 use crate::{
     fitness::{Cause, Handicap},
     id::{Name, NodeId},
-    rules,
     time::Time,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -41,8 +40,7 @@ impl Rest {
     /// Whether the group is better off without a node that has this handicap: it goes on, and most of its members are much
     /// better. Otherwise each restart would cost a group of equally bad machines a member.
     ///
-    /// Silence shows that a member is fit only if it `would_report` to this node, and knows how. An earlier version
-    /// counts as no better, or each step of an upgrade would cost a member, too.
+    /// Silence shows that a member is fit only if it `would_report` to this node.
     pub(super) fn helps(
         &self,
         own: Handicap,
@@ -50,12 +48,9 @@ impl Rest {
         would_report: impl Fn(NodeId) -> bool,
         now: Time,
     ) -> bool {
-        let first_rules =
-            if own.cause == Cause::SlowDisk { rules::DISK_REPORTS } else { rules::FITNESS };
         let is_no_better = |voter: &Voter| {
             let id = voter.name.id();
             match self.reported(id, now) {
-                _ if rules::known_to(voter.instance) < first_rules => Some(true),
                 Some(theirs) => Some(own.is_matched_by(theirs)),
                 None => would_report(id).then_some(false),
             }

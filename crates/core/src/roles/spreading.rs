@@ -3,7 +3,6 @@
 use super::{Event, Message, fleet::Fleet, leavers::Leavers, machine::Cx, plan::Plan};
 use crate::id::{InstanceId, NodeId};
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
-use core::cmp::Reverse;
 
 /// A node forwards a new plan to this many peers. That reaches about 98 % of a fleet, and the repetitions
 /// reach the rest.
@@ -56,38 +55,15 @@ impl Spreading {
 
         // The peers of a node without a plan have just started as well, and wait for one.
         let fanout = if self.plan.is_none() { usize::MAX } else { FANOUT };
-        let plan = self.with_remembered_size(plan).map_or_else(|| Arc::clone(plan), Arc::new);
-        self.replace(plan, cx);
+        self.replace(Arc::clone(plan), cx);
         self.send(fanout, fleet, cx);
-    }
-
-    /// Returns a later plan with the size of the own one, if it has none: all members that knew the size are gone (R2).
-    fn with_remembered_size(&self, later: &Plan) -> Option<Plan> {
-        let own = self.plan.as_deref().filter(|own| own.group_id == later.group_id)?;
-        let is_dropped = own.size.is_some() && later.size.is_none();
-
-        let size_age = later.view.checked_sub(own.view)?.saturating_add(own.size_age);
-        is_dropped.then(|| Plan { size: own.size, size_age, ..later.clone() })
-    }
-
-    /// Returns the own plan with the size of another member, if that remembers a later resize (R2).
-    pub(super) fn with_newer_size(&self, theirs: &Plan) -> Option<Plan> {
-        let own = self.plan.as_deref()?;
-        let is_same_view = (own.group_id, own.view) == (theirs.group_id, theirs.view);
-
-        let Plan { size, size_age, .. } = *theirs;
-        (is_same_view && recency(theirs) > recency(own)).then(|| Plan {
-            size,
-            size_age,
-            ..own.clone()
-        })
     }
 
     /// Answers a peer whose plan is older.
     pub(super) fn correct(&self, peer: NodeId, theirs: &Plan, cx: &mut Cx<'_>) {
         if let Some(own) = &self.plan
             && are_related(own, theirs)
-            && recency(own) > recency(theirs)
+            && own.view > theirs.view
         {
             cx.send(peer, Message::Plan(Arc::clone(own)));
         }
@@ -167,7 +143,7 @@ impl Spreading {
 
         // A branch with a larger view may have ended without meeting the one that works (V12).
         let replaces = |older, newer| fleet.has_outlived(newer) && fleet.has_running_member(older);
-        if recency(plan) > recency(own) { !replaces(own, plan) } else { replaces(plan, own) }
+        if plan.view > own.view { !replaces(own, plan) } else { replaces(plan, own) }
     }
 }
 
@@ -184,46 +160,8 @@ fn choose(mut peers: Vec<NodeId>, count: usize, cx: &mut Cx<'_>) -> Arc<[NodeId]
     peers.into()
 }
 
-/// Whether two plans belong to one group. A recovery changes the id, and a proposer of version 0.1.0 the origin.
+/// Whether two plans belong to one group. A recovery changes the id, and a view that version 0.1.0 has stored has
+/// lost its origin.
 fn are_related(a: &Plan, b: &Plan) -> bool {
     a.origin == b.origin || a.group_id == b.group_id
-}
-
-/// Orders the plans of a group. Members of one view differ only if its value lacks the size.
-fn recency(plan: &Plan) -> (u64, Option<Reverse<u64>>) {
-    (plan.view, plan.size.map(|_| Reverse(plan.size_age)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn observer_remembers_a_size_that_was_dropped() {
-        let own = Plan { size_age: 1, ..Plan::new(1, 1, 9, Some(3), Vec::new()) };
-        let spreading = Spreading { plan: Some(own.into()), ..Spreading::default() };
-        let remembered = |group, size| {
-            let plan = spreading.with_remembered_size(&Plan::new(group, 1, 11, size, Vec::new()));
-            plan.map(|plan| (plan.view, plan.size, plan.size_age))
-        };
-
-        assert_eq!(remembered(1, None), Some((11, Some(3), 3)));
-        assert_eq!(remembered(1, Some(5)), None);
-        assert_eq!(remembered(2, None), None);
-    }
-
-    #[test]
-    fn member_takes_the_size_that_was_stored_last() {
-        let plan =
-            |view, size, size_age| Plan { size_age, ..Plan::new(1, 1, view, size, Vec::new()) };
-        let taken = |own: Plan, theirs: Plan| {
-            let spreading = Spreading { plan: Some(own.into()), ..Spreading::default() };
-            spreading.with_newer_size(&theirs).and_then(|plan| plan.size)
-        };
-
-        assert_eq!(taken(plan(9, Some(5), 4), plan(9, Some(4), 1)), Some(4));
-        assert_eq!(taken(plan(9, None, 0), plan(9, Some(4), 1)), Some(4));
-        assert_eq!(taken(plan(9, Some(4), 1), plan(9, Some(5), 4)), None);
-        assert_eq!(taken(plan(9, Some(5), 4), plan(10, Some(4), 0)), None);
-    }
 }

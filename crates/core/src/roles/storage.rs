@@ -1,11 +1,14 @@
 //! The storage of a node, which the id of its instance carries (R1).
 //!
-//! Views and member tables contain these ids, and all versions pass them on. So every node knows who can be promoted.
+//! Views and member tables contain these ids. So every node knows who can be promoted.
 
 use crate::{id::InstanceId, rules};
 
-/// The flags of a fixed member without a log. Earlier versions read only the two upper bits, and find a fixed member.
+/// The flags of a fixed member without a log.
 const FIXED_WITHOUT_LOG: u8 = 0b001;
+
+/// The rules of version 0.1.5.
+const RETIREMENT_RULES: u8 = 10;
 
 /// What a node keeps across a restart. Each kind includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,7 +38,8 @@ pub const fn fixed(instance: InstanceId, storage: Storage) -> InstanceId {
     rules::with_flags(rules::current(instance), flags)
 }
 
-/// Returns whether an instance is known to have no durable log. A fixed member of an earlier version does not say.
+/// Returns whether an instance is known to have no durable log. A fixed member in a view that version 0.1.3 or an
+/// earlier one has stored does not say.
 pub fn lacks_log(instance: InstanceId) -> bool {
     rules::flags_of(instance) == FIXED_WITHOUT_LOG
         || storage_of(instance).is_some_and(|storage| storage < Storage::Durable)
@@ -56,24 +60,15 @@ pub(crate) fn lacks_disk(instance: InstanceId) -> bool {
     storage_of(instance) == Some(Storage::Memory)
 }
 
-/// Returns whether the rules of an instance include roles.
-pub(crate) const fn knows_roles(instance: InstanceId) -> bool {
-    rules::known_to(instance) >= rules::ROLES
-}
-
-/// Returns whether an instance remembers absent members, and says so if it never returns (W2).
-pub(crate) const fn knows_witnesses(instance: InstanceId) -> bool {
-    rules::known_to(instance) >= rules::WITNESSES
+/// Returns whether an instance says so if it leaves for good (W2). Those in a view that version 0.1.4 or an earlier one has
+/// stored did not.
+pub(super) const fn announces_retirement(instance: InstanceId) -> bool {
+    rules::known_to(instance) >= RETIREMENT_RULES
 }
 
 /// Returns whether an instance can be a witness, or a member beside one. It has to keep its votes.
 pub(crate) fn can_witness(instance: InstanceId) -> bool {
-    knows_witnesses(instance) && storage_of(instance) >= Some(Storage::DataDir)
-}
-
-/// Returns whether an instance understands that a member is about to stop.
-pub(super) const fn knows_departures(instance: InstanceId) -> bool {
-    rules::known_to(instance) >= rules::DEPARTURES
+    storage_of(instance) >= Some(Storage::DataDir)
 }
 
 #[cfg(test)]
@@ -81,13 +76,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mark_survives_a_stack_but_not_a_node() {
+    fn storage_survives_the_mark_of_a_stack() {
         for storage in [Storage::Memory, Storage::DataDir, Storage::Durable] {
             let marked = automatic(InstanceId(u128::MAX), storage);
 
             assert_eq!(rules::known_to(marked), rules::CURRENT);
             assert_eq!(storage_of(rules::current(marked)), Some(storage));
-            assert_eq!(storage_of(rules::instance(marked)), None);
         }
     }
 

@@ -106,12 +106,11 @@ fn value(voters: &[Voter], incarnation: u64) -> Value {
 
 #[test]
 fn only_a_group_of_automatic_founders_has_a_size_at_first() {
-    let size =
-        |voters: &[Voter], incarnation| Places::default().plan(1, &value(voters, incarnation)).size;
+    let size = |voters: &[Voter], incarnation| Plan::of(1, &value(voters, incarnation)).size;
     let automatic = plan(3, "aa").voters;
 
     assert_eq!(size(&automatic, 1), Some(SIZE_DEFAULT));
-    assert_eq!(size(&automatic, 5), None, "the members were upgraded");
+    assert_eq!(size(&automatic, 5), None, "the group is older than its members");
     assert_eq!(size(&[voter(0, 'a', Memory), fixed(1)], 1), None);
 }
 
@@ -123,22 +122,10 @@ fn value_stores_size_and_zones() {
     let stored = Places::default().encode(&plan, &value.view);
 
     value.later = [&history, &stored[..], b"of a later version"].concat().into();
-    assert_eq!(Places::default().plan(1, &value), plan);
+    assert_eq!(Plan::of(1, &value), plan);
 
     for end in 0..stored.len() {
         value.later = [&history, &stored[..end]].concat().into();
-        assert_eq!(Places::default().plan(1, &value).size, None);
+        assert_eq!(Plan::of(1, &value).size, None);
     }
-}
-
-#[test]
-fn older_members_keep_one_that_knows_roles_and_get_no_replacements() {
-    let old = |node| Voter::new(name(node), crate::rules::instance(instance_id(1)), None);
-
-    let mut mixed = plan(3, "aa");
-    mixed.voters.push(old(10));
-    assert!(!mixed.gains_from(&voter(20, 'b', DataDir)));
-
-    mixed.voters.extend([old(11), old(12)]);
-    assert_eq!(zones(&mixed.without_surplus().voters), "a");
 }

@@ -113,7 +113,7 @@ impl Job {
             job.define(Definition { lock: notice.lock.clone(), ..implied });
         }
         if let Some(definition) = job.changed_by(notice) {
-            job.announce_to_earlier_versions(notice, &definition);
+            job.note_first_time(notice, &definition);
             job.define(definition);
         }
 
@@ -169,8 +169,8 @@ impl Job {
         self.definitions.push(Definition { serial, follows: self.last_number(), ..definition });
     }
 
-    /// Keeps a member of version 0.1.2 from catching up with a time that a definition settles.
-    fn announce_to_earlier_versions(&mut self, notice: &Notice, definition: &Definition) {
+    /// Notes the first time of a schedule that settles the time of its call. The caller of a new job is told that time.
+    fn note_first_time(&mut self, notice: &Notice, definition: &Definition) {
         let Notice { request, lock, .. } = notice;
         if let Timing::Schedule { schedule, time_ms, .. } = &request.timing
             && *time_ms < definition.owed_ms
@@ -186,7 +186,7 @@ impl Job {
         }
     }
 
-    /// Returns a definition that nobody has recorded, because its calls went to a member of an earlier version.
+    /// Returns a definition that nobody has recorded, such as that of a job that version 0.1.2 has stored.
     fn implied_definition(&self) -> Option<Definition> {
         let candidates = [self.definition_of_runs(), self.definition_of_announcement()];
         let implied = candidates.into_iter().flatten().max_by_key(|it| it.follows)?;

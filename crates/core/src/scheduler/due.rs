@@ -8,7 +8,7 @@ use super::{
 };
 use crate::jobs::Run;
 
-/// A shorter wait is not recorded, so that most runs keep the form that they have in earlier versions and their recordings.
+/// A shorter wait is not recorded, so that most runs need no field for it.
 const WAIT_MIN_MS: u64 = 1000;
 
 /// The reason why a call does not run its job.

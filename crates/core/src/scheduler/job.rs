@@ -46,7 +46,7 @@ pub struct Job {
     pub called_ms: u64,
 }
 
-/// A run, with the details that earlier versions do not record.
+/// A run with its details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(remote = "Self"))]
 #[non_exhaustive]
@@ -55,7 +55,7 @@ pub struct Attempt {
     pub run: Run,
     /// The lock, unless it has the name of the job.
     pub lock: Option<LockName>,
-    /// The time that the run counts for. None for a run out of turn, and for one of an earlier version.
+    /// The time that the run counts for. None for a run out of turn, and for one that version 0.1.1 has stored.
     pub slot: Option<Slot>,
     /// Whether the run was started whether or not it was due (J11).
     pub is_out_of_turn: bool,
@@ -171,7 +171,7 @@ impl Job {
         self.known_lock().is_none_or(|known| known == lock)
     }
 
-    /// Returns the part that earlier versions know.
+    /// Returns the last run and the last success.
     pub fn to_record(&self) -> Record {
         let run = |attempt: &Attempt| attempt.run.clone();
         let last = self.last().map(run);
@@ -264,8 +264,7 @@ impl Job {
         successes.filter(|it| is_plausible(it.slot_ms(), next_ms)).max_by_key(|it| it.slot_ms())
     }
 
-    /// Merges the fields that earlier versions do not see. Those versions cannot choose a number above them to forget the
-    /// job, so any larger value of `forgotten` voids them.
+    /// Merges the fields that have no number of a change, so that any larger value of `forgotten` voids them.
     fn merge_notices(&mut self, other: &mut Self) {
         if self.forgotten < other.forgotten {
             self.definitions.clear();
@@ -362,7 +361,7 @@ impl Attempt {
 
     /// Returns whether the command of this run has never started (J13).
     ///
-    /// Only such a run is out of turn although it has a slot. Version 0.1.2 keeps that form, and does not count the run.
+    /// Only such a run is out of turn although it has a slot.
     pub fn is_withdrawn(&self) -> bool {
         self.is_out_of_turn && self.slot.is_some() && self.run.outcome.is_none()
     }

@@ -17,12 +17,9 @@ use crate::{
     mutation::Mutation,
     protocol::{Context, Input, InputOf, Protocol},
     roles::{Storage, storage_of},
-    rules,
     tokenring::{LockName, Ticket},
-    view::{Member, View},
 };
 use alloc::{boxed::Box, sync::Arc, vec, vec::Vec};
-use core::time::Duration;
 
 type Cx<'a> = Context<'a, Scheduler>;
 
@@ -143,15 +140,6 @@ impl Scheduler {
         self.register.receivers()
     }
 
-    /// Returns a member whose version cannot take part in this request under this lock (J7).
-    pub fn old_member<'a>(
-        view: &'a View,
-        request: &Request,
-        lock: &LockName,
-    ) -> Option<&'a Member> {
-        member_below(view, request.rules(lock))
-    }
-
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match command {
             Command::Install(view) => self.register.install(view, cx),
@@ -162,8 +150,9 @@ impl Scheduler {
             }
             Command::Restore(jobs) => self.register.restore(jobs, cx),
             Command::Begin { ticket, lock, fence, request, waited } => {
-                if let Err(refusal) = self.check_call(&request, &lock, waited) {
-                    return answer(ticket, Answer::Refused(refusal), cx);
+                // J4: the call must not run in the next period.
+                if request.longest_wait().is_some_and(|longest| waited > longest) {
+                    return answer(ticket, Answer::Refused(Refusal::TooLate), cx);
                 }
                 let job = request.job.clone();
                 let now_ms = request.call.time_ms.saturating_add(waited.as_millis() as u64);
@@ -171,9 +160,6 @@ impl Scheduler {
                 self.exchange(ticket, job, Next::Decide { notice, fence }, cx);
             }
             Command::Announce { ticket, notice } => {
-                if let Err(refusal) = self.check_members(notice.request.rules(&notice.lock)) {
-                    return answer(ticket, Answer::Refused(refusal), cx);
-                }
                 self.exchange(ticket, notice.request.job.clone(), Next::Announce(notice), cx);
             }
             Command::Report { ticket, job, lock, fence, report } => {
@@ -187,10 +173,6 @@ impl Scheduler {
                 self.exchange(ticket, job, Next::Answer(Answer::Recorded), cx);
             }
             Command::Pause { ticket, job, is_paused, machine, time_ms } => {
-                // An earlier version would run a paused job.
-                if is_paused && let Err(refusal) = self.check_members(rules::SCHEDULES) {
-                    return answer(ticket, Answer::Refused(refusal), cx);
-                }
                 self.exchange(ticket, job, Next::Pause { is_paused, machine, time_ms }, cx);
             }
             Command::Forget { ticket, job, fence } => {
@@ -205,24 +187,6 @@ impl Scheduler {
             Command::HandOver { is_leaving } => self.register.hand_over(is_leaving, cx),
             Command::Cancel(ticket) => self.register.cancel(ticket),
         }
-    }
-
-    /// Checks that a call may start a run (J7, J4).
-    fn check_call(
-        &self,
-        request: &Request,
-        lock: &LockName,
-        waited: Duration,
-    ) -> Result<(), Refusal> {
-        self.check_members(request.rules(lock))?;
-
-        let is_late = request.longest_wait().is_some_and(|longest| waited > longest);
-        if is_late { Err(Refusal::TooLate) } else { Ok(()) }
-    }
-
-    fn check_members(&self, rules: u8) -> Result<(), Refusal> {
-        let old = self.register.view().and_then(|view| member_below(view, rules));
-        old.map_or(Ok(()), |old| Err(Refusal::OldMember(old.name.clone())))
     }
 
     fn on_report(&mut self, ticket: Ticket, change: Job, is_result: bool, cx: &mut Cx<'_>) {
@@ -388,10 +352,6 @@ fn skip(job: &Job, mut changed: Job, request: &Request, reason: Skip) -> Decisio
 
 fn write_if_changed(job: &Job, changed: Job, answer: Answer) -> Decision {
     if changed == *job { Decision::Answer(answer) } else { Decision::Write(changed, answer) }
-}
-
-fn member_below(view: &View, rules: u8) -> Option<&Member> {
-    view.members.iter().find(|member| rules::known_to(member.life) < rules)
 }
 
 fn answer(ticket: Ticket, answer: Answer, cx: &mut Cx<'_>) {

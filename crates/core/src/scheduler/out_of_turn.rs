@@ -1,6 +1,6 @@
 //! Finds the run that a success out of turn stands for (J11).
 //!
-//! The record does not store the answer. Such a run has no slot, so earlier versions read it as they always have.
+//! The record does not store the answer. Such a run has no slot.
 
 use super::{
     due::Skip,

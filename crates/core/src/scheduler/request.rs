@@ -3,7 +3,6 @@
 use crate::{
     holds::Note,
     jobs::{Call, longest_wait},
-    rules,
     tokenring::LockName,
 };
 use core::{num::NonZeroU32, time::Duration};
@@ -183,14 +182,6 @@ impl Request {
             Timing::Schedule { time_ms, .. } => time_ms == slot_ms,
             Timing::OutOfTurn => false,
         }
-    }
-
-    /// Returns the rules that all members need for this request under this lock (J7).
-    pub(super) fn rules(&self, lock: &LockName) -> u8 {
-        let is_plain = matches!(self.timing, Timing::Period(_))
-            && self.job == *lock
-            && self.attempts.is_none();
-        if is_plain { rules::JOBS } else { rules::SCHEDULES }
     }
 
     fn pause_after(&self, slot_ms: u64) -> u64 {

@@ -2,14 +2,13 @@
 
 mod definitions;
 mod out_of_turn;
+mod records;
 
 use super::*;
 use crate::{
     jobs::{Call, JOBS_MAX, Outcome, Record},
-    rules,
     testing::{Faults, Group, id, member, name, view_of},
     tokenring::LockName,
-    view::Member,
 };
 use alloc::{boxed::Box, format, sync::Arc, vec::Vec};
 use core::{num::NonZeroU32, time::Duration};
@@ -18,7 +17,7 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// Nodes that take turns with jobs under one lock. The first three are in view 1. Node 4 runs version 0.1.1.
+/// Nodes that take turns with jobs under one lock. The first three are in view 1.
 struct Cron {
     group: Group<Scheduler>,
     lock: LockName,
@@ -37,24 +36,33 @@ impl Cron {
     }
 
     fn install(&mut self, number: u64, indexes: &[usize]) {
-        let mark = |at: usize| if at == 4 { rules::instance } else { rules::current };
-        let member = |&at: &usize| Member { life: mark(at)(member(at).life), ..member(at) };
-        let view = view_of(number, indexes.iter().map(member));
+        let view = view_of(number, indexes.iter().copied().map(member));
         for at in indexes {
             self.group.command(*at, Command::Install(view.clone()));
         }
     }
 
     fn ask(&mut self, at: usize, command: impl FnOnce(u64, LockName) -> Command) -> Answer {
+        self.try_ask(at, command).unwrap()
+    }
+
+    fn try_ask(
+        &mut self,
+        at: usize,
+        command: impl FnOnce(u64, LockName) -> Command,
+    ) -> Option<Answer> {
         self.ticket += 1;
         self.group.command(at, command(self.ticket, self.lock.clone()));
-        self.group.run(Duration::from_secs(10));
+        self.wait()
+    }
 
-        let answer = self.group.events.drain(..).find_map(|(_, event)| match event {
+    /// Lets time pass, and returns the answer that came meanwhile.
+    fn wait(&mut self) -> Option<Answer> {
+        self.group.run(Duration::from_secs(10));
+        self.group.events.drain(..).find_map(|(_, event)| match event {
             Event::Answered { answer, .. } => Some(answer),
             Event::Changed(_) => None,
-        });
-        answer.unwrap()
+        })
     }
 
     fn begin(&mut self, request: Request) -> Answer {
@@ -277,23 +285,8 @@ fn jobs_share_a_lock_but_a_job_has_only_one() {
     assert_eq!(cron.begin(daily(2 * DAY)), Answer::Refused(Refusal::OtherLock(job())));
 }
 
-/// J7.
 #[test]
-fn earlier_version_allows_only_plain_periods() {
-    let mut cron = Cron::new();
-    cron.install(2, &[0, 1, 4]);
-    assert_eq!(cron.call(every(DAY, DAY), 0), "ran");
-
-    let refused = Answer::Refused(Refusal::OldMember(name(4)));
-    let limited = Request { attempts: NonZeroU32::new(1), ..every(DAY, DAY) };
-    for request in [daily(DAY), now(DAY), limited] {
-        assert_eq!(cron.begin(request), refused);
-    }
-    assert_eq!(cron.pause(true), refused);
-}
-
-#[test]
-fn job_finds_its_lock_again_after_a_downgrade() {
+fn stored_record_without_a_lock_takes_that_of_its_call() {
     let named = |time_ms| Request { job: LockName::new("named").unwrap(), ..daily(time_ms) };
     let mut before = Cron::new();
     before.call(named(DAY), 0);
@@ -360,7 +353,7 @@ fn history_keeps_the_last_runs_and_the_last_success() {
 }
 
 #[test]
-fn record_of_an_earlier_version_removes_no_details() {
+fn stored_record_without_details_removes_no_details() {
     let mut cron = Cron::new();
     cron.call(daily(DAY + HOUR), 0);
     cron.call(now(2 * DAY), 0);

@@ -9,14 +9,14 @@ use super::{
 use crate::{
     holds::Note,
     id::Name,
-    jobs::{self, Outcome},
+    jobs::Outcome,
     tokenring::{LockName, Ticket},
     view::View,
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::{num::NonZeroUsize, time::Duration};
 
-/// Jobs for another member, which merges them with its own. Earlier versions read it as a [`jobs::Message`].
+/// Jobs for another member, which merges them with its own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -195,8 +195,6 @@ pub enum Answer {
 pub enum Refusal {
     /// This node is not a member of a view.
     Outside,
-    /// The version of this member does not know all that the request needs (J7).
-    OldMember(Name),
     /// The caller has waited too long for the lock (J4).
     TooLate,
     /// The group has too many jobs that still count (J6).
@@ -213,18 +211,5 @@ impl Message {
     /// Creates a message.
     pub fn new(view: u64, exchange: u64, is_reply: bool, jobs: Vec<Arc<Job>>) -> Self {
         Self { view, exchange, is_reply, jobs }
-    }
-}
-
-impl From<jobs::Message> for Message {
-    fn from(jobs::Message { view, exchange, is_reply, records }: jobs::Message) -> Self {
-        let jobs = records.into_iter().map(|record| Arc::new(record.into())).collect();
-        Self { view, exchange, is_reply, jobs }
-    }
-}
-
-impl From<&Message> for jobs::Message {
-    fn from(&Message { view, exchange, is_reply, ref jobs }: &Message) -> Self {
-        Self { view, exchange, is_reply, records: jobs.iter().map(|job| job.to_record()).collect() }
     }
 }

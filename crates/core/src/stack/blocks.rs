@@ -1,4 +1,4 @@
-//! Joins the ordered messages that one input sends into blocks, and splits blocks for earlier versions.
+//! Joins the ordered messages that one input sends into blocks.
 
 use super::{Command, Cx, Message, Stack};
 use crate::{
@@ -26,17 +26,6 @@ impl Message {
             Self::Gossip(message) => message.block().map_or(1, Rumor::count) as usize,
             Self::OrderBlock(block) => block.payloads().len(),
             _ => 1,
-        }
-    }
-
-    /// The same for a peer whose rules are older than [`BLOCKS`](crate::rules::BLOCKS).
-    pub fn without_blocks(&self) -> Vec<Self> {
-        match self {
-            Self::Gossip(message) => {
-                message.without_blocks().into_iter().map(Self::Gossip).collect()
-            }
-            Self::OrderBlock(block) => block.clone().into_messages().map(Self::Order).collect(),
-            _ => [self.clone()].into(),
         }
     }
 }

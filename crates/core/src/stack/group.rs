@@ -8,10 +8,7 @@ mod events;
 mod holds;
 mod inputs;
 mod invariants;
-mod jobs;
 mod role;
-
-pub(super) use jobs::JobProtocol;
 
 use super::{Child, Cx, GroupConfig, link_input, rivals::Rivals};
 use crate::{
@@ -24,7 +21,7 @@ use crate::{
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
     roles::Exit,
-    rules,
+    scheduler::Scheduler,
     tokenring::{self, TokenRing},
     view::View,
 };
@@ -38,9 +35,8 @@ pub(super) struct Group {
     pub(super) change: Child<ViewChange>,
     pub(super) lock: Option<Child<TokenRing>>,
     pub(super) order: Option<Child<Multicast>>,
-    pub(super) jobs: JobProtocol,
-    /// None in a [`Node`](crate::node::Node), and in the replay of an earlier version.
-    pub(super) holds: Option<Child<Holds>>,
+    pub(super) scheduler: Child<Scheduler>,
+    pub(super) holds: Child<Holds>,
     pub(super) rivals: Rivals,
     pub(super) fitness: Fitness,
     /// The peers that are up.
@@ -83,16 +79,13 @@ enum Leaving {
 
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
-        let has_holds = rules::known_to(config.change.life) >= rules::HOLDS;
-        let jobs = JobProtocol::new(me, config.change.life);
-
         Self {
             bootstrap: Child::new(Bootstrap::keeping_id(config.founding)),
             change: Child::new(ViewChange::keeping_id(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
-            jobs,
-            holds: has_holds.then(|| Child::new(Holds::new(me))),
+            scheduler: Child::new(Scheduler::new(me)),
+            holds: Child::new(Holds::new(me)),
             rivals: Rivals::default(),
             fitness: Fitness::default(),
             up: BTreeSet::new(),
@@ -106,11 +99,6 @@ impl Group {
             observes: false,
             is_dormant: false,
         }
-    }
-
-    /// Whether this instance follows T12. The replay of an earlier version does not.
-    fn keeps_order(&self) -> bool {
-        rules::known_to(self.change.machine.config().life) >= rules::KEPT_ORDER
     }
 
     fn has_log(&self) -> bool {
@@ -264,7 +252,7 @@ impl Group {
             return;
         }
 
-        let group_id = if self.keeps_order() { self.change.machine.group_id() } else { 0 };
+        let group_id = self.change.machine.group_id();
         if let Some(order) = &mut self.order {
             order.machine.want_group(group_id);
             let sources = self.sources();

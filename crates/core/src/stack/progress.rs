@@ -3,10 +3,9 @@
 use super::Stack;
 use crate::{
     detector::State,
-    gossip::{Gossip, MemberState},
+    gossip::{Gossip, Member, MemberState},
     holds::Holds,
     id::NodeId,
-    rules,
     scheduler::Scheduler,
     time::Time,
     values::Values,
@@ -20,8 +19,6 @@ use alloc::{collections::BTreeSet, vec::Vec};
 pub struct Progress {
     /// Whether it has the values from before its start (K6).
     pub is_informed: bool,
-    /// Whether a member keeps no values, so that the node may never be informed.
-    pub has_member_without_values: bool,
     /// Whether it has read the tables of all responsive neighbours (K7).
     pub has_compared: bool,
     /// Whether one of those neighbours is informed, and not stale (K7).
@@ -70,7 +67,6 @@ impl Stack {
 
         Progress {
             is_informed: self.is_informed(),
-            has_member_without_values: self.has_member_without_values(),
             has_compared: values
                 .is_none_or(|it| !it.uncompared().any(|peer| self.is_responsive(peer))),
             has_source: values.is_none_or(|it| it.sources().any(|peer| self.is_up(peer))),
@@ -209,9 +205,8 @@ impl Stack {
         let Some((plan, known)) = self.plan().zip(known) else { return false };
 
         let is_departing = self.role.as_ref().is_some_and(|it| it.roles.machine.is_departing());
-        let takes_over = is_departing && rules::known_to(known.life) >= rules::DEPARTURES;
         let has_quorum = self.group.as_ref().is_some_and(|it| it.change.machine.reaches_quorum());
-        has_quorum && plan.accepts(known.life) && (plan.vacancies() > 0 || takes_over)
+        has_quorum && plan.accepts(known.life) && (plan.vacancies() > 0 || is_departing)
     }
 
     /// Returns whether a node responds, or is a neighbour or member that gossip has not declared dead.
@@ -237,14 +232,7 @@ impl Stack {
 
     fn keeps_values(&self, node: NodeId) -> bool {
         let known = self.gossip().and_then(|gossip| gossip.member(node));
-        known.is_some_and(|it| rules::known_to(it.life) >= rules::VALUES)
+        known.is_some_and(Member::is_announced)
             || self.values().is_some_and(|it| it.has_summary(node))
-    }
-
-    fn has_member_without_values(&self) -> bool {
-        let Some(gossip) = self.gossip() else { return false };
-
-        let mut listed = gossip.live_group().filter(|it| it.is_announced());
-        listed.any(|it| rules::known_to(it.life) < rules::VALUES)
     }
 }

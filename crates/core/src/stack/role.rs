@@ -11,7 +11,7 @@ use crate::{
     gossip::{MemberState, Neighbors},
     id::NodeId,
     protocol::{Input, InputOf},
-    roles::{Action, Roles, Standing, knows_roles},
+    roles::{Action, Roles, Standing},
 };
 use alloc::collections::BTreeSet;
 
@@ -31,12 +31,12 @@ pub(super) struct RoleState {
 }
 
 impl RoleState {
-    /// Returns the roles of a node in a joined network, unless its group is closed or its rules are older.
+    /// Returns the roles of a node in a joined network, unless its group is closed.
     pub(super) fn of(config: &Config) -> Option<Self> {
         let is_joined = matches!(config.gossip.as_ref()?.neighbors, Neighbors::Joined { .. });
         let bootstrap = config.group.as_ref().map(|group| &group.founding);
         let is_open = bootstrap.is_none_or(|bootstrap| bootstrap.open);
-        if !is_joined || !is_open || !knows_roles(config.life) {
+        if !is_joined || !is_open {
             return None;
         }
 
@@ -66,7 +66,7 @@ impl Stack {
     ) {
         let planned = self.planned_group();
         let is_joiner = self.role.as_ref().is_some_and(|role| role.roles.machine.is_joiner());
-        let has_old_contact = self.has_old_contact();
+        let has_silent_contact = self.has_silent_contact();
         let Some(group) = &mut self.group else { return };
 
         if let Some(planned) = planned
@@ -77,7 +77,7 @@ impl Stack {
                 return;
             }
             // The contact of gossip may be outside the group, too, and wait for this node.
-            if run == planned && !has_old_contact {
+            if run == planned && !has_silent_contact {
                 group.bootstrap.command(bootstrap::Command::Follow(from), cx);
             }
         }
@@ -86,11 +86,11 @@ impl Stack {
         self.update_peer(from, cx);
     }
 
-    /// Returns whether the contact of gossip sends no plans, so that the known one may be of another group.
-    fn has_old_contact(&self) -> bool {
+    /// Returns whether the contact of gossip has not announced itself, so that the known plan may be of another group.
+    fn has_silent_contact(&self) -> bool {
         let contact = self.group.as_ref().and_then(|group| group.bootstrap.machine.contact());
         let known = contact.zip(self.gossip()).and_then(|(id, gossip)| gossip.member(id));
-        known.is_some_and(|member| !knows_roles(member.life))
+        known.is_some_and(|member| !member.is_announced())
     }
 
     /// Returns the group that this node should join, if it has none yet.

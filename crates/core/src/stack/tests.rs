@@ -13,6 +13,7 @@ mod joining;
 mod order;
 mod roles;
 mod slow;
+mod upgrade;
 mod witness;
 
 use super::*;

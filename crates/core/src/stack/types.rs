@@ -31,9 +31,9 @@ pub struct Config {
 }
 
 impl Config {
-    /// Marks the id of the instance with these rules, in the settings of all protocols.
-    pub(crate) fn marked(mut self, rules: u8) -> Self {
-        let mark = |instance: &mut InstanceId| *instance = rules::mark(*instance, rules);
+    /// Marks the id of the instance in the settings of all protocols.
+    pub(crate) fn marked(mut self) -> Self {
+        let mark = |instance: &mut InstanceId| *instance = rules::current(*instance);
 
         mark(&mut self.life);
         if let Some(group) = &mut self.group {
@@ -78,7 +78,7 @@ pub enum Message {
     Order(multicast::Message),
     /// A message of gossip.
     Gossip(gossip::Message),
-    /// Records of jobs.
+    /// Has no effect. Only recordings have this.
     Jobs(jobs::Message),
     /// A question about the holders of a lock, or its answer.
     Holders(holders::Message),
@@ -90,8 +90,7 @@ pub enum Message {
     Values(values::Message),
     /// Jobs with their histories.
     Scheduler(scheduler::Message),
-    /// Several ordered messages. A stack sends this only after a [`Command::SendAll`]. The driver has to split it for
-    /// peers whose rules are older than [`BLOCKS`](rules::BLOCKS).
+    /// Several ordered messages. A stack sends this only after a [`Command::SendAll`].
     OrderBlock(multicast::Block),
 }
 
@@ -143,7 +142,7 @@ pub enum Command {
     StartWithout(Vec<Name>),
     /// Agree when another node starts the group with [`Command::StartWithout`].
     AllowAbsent,
-    /// A request about a job, under earlier rules. A current stack ignores it, and takes [`Command::Scheduler`].
+    /// Has no effect. Only recordings have this.
     Jobs(jobs::Command),
     /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
     Holders(holders::Question),
@@ -220,8 +219,9 @@ pub enum Event {
     Gossip(gossip::Event),
     /// The node has left and handed everything over, so the process may stop.
     LeaveDone,
-    /// An event of jobs.
-    Jobs(jobs::Event),
+    /// Never emitted. It keeps the positions of the later variants, which recordings hash.
+    #[doc(hidden)]
+    Unused,
     /// A member's answer to [`Command::Holders`].
     Holders(NodeId, holders::Clients),
     /// An event of holds.
@@ -273,7 +273,7 @@ impl_from!(change as Change: Message, Timer, Event);
 impl_from!(tokenring as Lock: Message, Timer, Event);
 impl_from!(multicast as Order: Message, Timer, Event);
 impl_from!(gossip as Gossip: Message, Timer, Event);
-impl_from!(jobs as Jobs: Message, Timer, Event);
+impl_from!(jobs as Jobs: Timer);
 impl_from!(scheduler as Scheduler: Message, Event);
 impl_from!(disk as Disk: Event);
 impl_from!(holds as Holds: Message, Timer, Event);

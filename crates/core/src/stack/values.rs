@@ -3,9 +3,9 @@
 use super::{Child, ChildEvent, Command, Cx, Message, Stack};
 use crate::{
     gossip,
-    id::{InstanceId, NodeId},
+    id::NodeId,
     protocol::{Input, InputOf},
-    rules, scheduler,
+    scheduler,
     values::{self, Values},
 };
 use core::mem;
@@ -22,13 +22,9 @@ impl Stack {
         has_values && self.gossip().is_none_or(gossip::Gossip::has_caught_up)
     }
 
-    /// Returns whether this node has the values from before its start, or its group cannot have any (K6).
+    /// Returns whether this node has the values from before its start, or keeps none (K6).
     pub(super) fn is_informed(&self) -> bool {
-        let Some((values, gossip)) = self.values().zip(self.gossip()) else { return true };
-
-        let mut group = gossip.live_group().filter(|member| member.is_announced()).peekable();
-        values.is_informed()
-            || (group.peek().is_some() && group.all(|it| is_irrelevant(it.life, values)))
+        self.values().is_none_or(Values::is_informed)
     }
 
     pub(super) fn on_values_command(&mut self, command: values::Command, cx: &mut Cx<'_>) {
@@ -44,7 +40,7 @@ impl Stack {
             group.on_command(Command::Scheduler(scheduler::Command::HandOver { is_leaving }), cx);
 
             let is_repeated = is_leaving && group.change.machine.owes_data();
-            if !is_repeated && rules::known_to(self.instance) >= rules::LATE_RECEIVERS {
+            if !is_repeated {
                 group.change.step(cx, |change, cx| change.set_hand_over(is_leaving, cx));
             }
         }
@@ -148,17 +144,12 @@ impl Stack {
         let Some(view) = self.view().cloned() else { return };
 
         let mut others = view.members.iter().filter(|member| member.id != self.id);
-        if others.all(|member| values.has_read(member.id) || is_irrelevant(member.life, values))
+        if others.all(|member| values.has_read(member.id))
             && let Some(values) = &mut self.values
         {
             values.step(cx, |values, cx| values.on_members_read(&view, cx));
         }
     }
-}
-
-/// Whether a member runs a version without values, and nothing suggests that it had any before a downgrade.
-fn is_irrelevant(member: InstanceId, values: &Values) -> bool {
-    rules::known_to(member) < rules::VALUES && values.table().end() == 0
 }
 
 impl ChildEvent for gossip::Event {

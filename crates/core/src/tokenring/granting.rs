@@ -41,8 +41,7 @@ impl TokenRing {
         // other has the lock, A's queue is never empty, and B would wait forever.
         let is_local_turn = has_turn_left || cx.has(Mutation::EndlessTurn) || next.is_none();
         if lock.is_wanted_here() && is_local_turn {
-            let is_allowed = ring.allows(lock.next_access()) && !self.is_reserved(name, lock);
-            if is_allowed && self.may_grant(ring, lock, token, cx) {
+            if !self.is_reserved(name, lock) && Self::may_grant(ring, lock, token, cx) {
                 return match self.admits(name, lock, token) {
                     Ok(slot) => self.grant(name, slot, cx),
                     Err(obstacle) => self.recall_or_refuse(name, obstacle, cx),
@@ -75,7 +74,7 @@ impl TokenRing {
     }
 
     /// Returns whether this token may be granted here and now (H10; §4, rules 3 and 4).
-    fn may_grant(&self, ring: &Ring, lock: &Lock, token: &Token, cx: &Cx<'_>) -> bool {
+    fn may_grant(ring: &Ring, lock: &Lock, token: &Token, cx: &Cx<'_>) -> bool {
         let now = cx.now();
 
         // The token alone does not prove that this member may grant (§4, rule 3). Suppose A has it
@@ -83,27 +82,16 @@ impl TokenRing {
         // after the embargo. No message tells A of this, so only the end of its lease keeps it from
         // granting the lock too.
         let has_lease = now < ring.lease.deadline(now) || cx.has(Mutation::GrantsWithoutLease);
-        let is_embargoed = self.embargo_of(lock).is_some_and(|end| now < end);
+        let is_embargoed = lock.embargo_end().is_some_and(|end| now < end);
 
         has_lease && !is_embargoed && !ring.is_wedged() && !ring.fences_exhausted(token)
-    }
-
-    /// Returns the end of the embargo of a lock, if this member has its token, and the token is fresh (§4, rule 4).
-    pub(super) fn embargo_of(&self, lock: &Lock) -> Option<Time> {
-        let ring = self.ring.as_ref()?;
-        let token = lock.token.as_ref()?;
-        if !token.fresh {
-            return None;
-        }
-
-        Some(if ring.homes.are_older_half { lock.embargo } else { self.embargo })
     }
 
     /// Schedules another attempt for a token that is wanted here but may not be granted yet.
     /// Refuses tries during an embargo, and if a hold has the lock.
     fn postpone(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let lock = &self.locks[name];
-        let embargo = self.embargo_of(lock).filter(|end| cx.now() < *end);
+        let embargo = lock.embargo_end().filter(|end| cx.now() < *end);
         let token = lock.token.as_ref();
         let is_exhausted = token.is_some_and(|token| self.ring().fences_exhausted(token));
         let is_reserved = self.is_reserved(name, lock);
@@ -247,6 +235,11 @@ impl TokenRing {
 }
 
 impl Lock {
+    /// Returns the end of the embargo, if this member has the token, and the token is fresh (§4, rule 4).
+    pub(super) fn embargo_end(&self) -> Option<Time> {
+        self.token.as_ref()?.fresh.then_some(self.embargo)
+    }
+
     /// Records a grant in the token, and returns its sequence, which is above `first_sequence`.
     fn count_grant(&mut self, access: Access, first_sequence: u64) -> u64 {
         let is_free = self.token.as_ref().is_some_and(|token| self.is_free(token));
@@ -273,11 +266,6 @@ impl Lock {
 }
 
 impl Ring {
-    /// Returns whether this access may be granted in the view. Permits need a stamp of every member (H8).
-    fn allows(&self, access: Access) -> bool {
-        access == Access::Exclusive || self.has_heard_all()
-    }
-
     /// Returns whether the lock of this token has used up the fences of the view. Only the next view has larger
     /// ones (H10).
     fn fences_exhausted(&self, token: &Token) -> bool {

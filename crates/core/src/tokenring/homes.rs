@@ -3,7 +3,6 @@
 use super::types::LockName;
 use crate::{
     id::{hash64, mix64},
-    rules,
     view::View,
     view::positions::{each, set_of},
 };
@@ -11,28 +10,21 @@ use alloc::vec::Vec;
 
 /// The members of a view that are homes of locks.
 ///
-/// If all members know rules 2, only the older half are homes. A member that restarts repeatedly is
+/// Only the older half are homes. A member that restarts repeatedly is
 /// then no home, so another member knows each lock that it may have held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Homes {
     /// One bit per position.
     pub(super) positions: u64,
-    /// Whether only the older half are homes, and a token waits only for the loss that concerns it.
-    pub(super) are_older_half: bool,
 }
 
 impl Homes {
     pub(super) fn new(view: &View) -> Self {
-        let instances = view.members.iter().map(|member| member.life);
-        let are_older_half = rules::known_to_all(instances) >= rules::OLDER_HOMES;
-
         let mut by_age: Vec<usize> = (0..view.len()).collect();
-        if are_older_half {
-            by_age.sort_by_key(|position| view.members[*position].incarnation);
-            by_age.truncate(view.len().div_ceil(2));
-        }
+        by_age.sort_by_key(|position| view.members[*position].incarnation);
+        by_age.truncate(view.len().div_ceil(2));
 
-        Self { positions: set_of(by_age), are_older_half }
+        Self { positions: set_of(by_age) }
     }
 
     /// The home of a lock: the one with the largest hash of lock and member (rendezvous hashing, Thaler and

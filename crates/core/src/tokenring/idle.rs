@@ -107,8 +107,7 @@ impl TokenRing {
         let Some(ring) = &self.ring else { return Action::Forget };
         let home = ring.home(name);
         // The home would create a token that does not wait for the embargo.
-        let must_wait =
-            if ring.homes.are_older_half { now < lock.embargo } else { !ring.unknown_fresh };
+        let must_wait = now < lock.embargo;
 
         match &lock.token {
             // If the home forgot the lock while B has the token, C's request would make it create a

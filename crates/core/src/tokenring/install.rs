@@ -116,7 +116,6 @@ impl TokenRing {
             order: order(&view, me),
             links: self.new_links(&view, cx.now()),
             homes: Homes::new(&view),
-            unknown_fresh: placement.unknown_fresh,
             floor: 0,
             first_sequence: first_sequence(&view),
             lease: Lease::new(&view, quorum, me, deadline),
@@ -132,14 +131,9 @@ impl TokenRing {
         self.begin_view(cx);
     }
 
-    /// Returns the links of the next view. An instance that has sent a stamp still counts as heard.
     fn new_links(&self, next: &View, now: Time) -> Vec<PassLink> {
-        let links = next.members.iter().map(|member| {
-            let mut link = PassLink::new(self.reachable.contains(&member.id), now);
-            link.was_heard = self.ring.as_ref().is_some_and(|ring| ring.has_heard(member));
-            link
-        });
-        links.collect()
+        let link = |id| PassLink::new(self.reachable.contains(id), now);
+        next.members.iter().map(|member| link(&member.id)).collect()
     }
 
     /// Starts the embargo, which lasts until all guards of lost instances have expired (§4, rule
@@ -158,8 +152,6 @@ impl TokenRing {
             self.embargo = self.embargo.max(cx.now() + longest_elsewhere(view.lease));
         }
 
-        // This applies even without a loss, because a view with a member of version 0.1.0 may
-        // forget a lock that is still under embargo.
         if joins || placement.unknown_fresh {
             self.unknown_embargo = self.embargo;
         }

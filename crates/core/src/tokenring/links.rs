@@ -21,8 +21,6 @@ pub(super) struct PassLink {
     /// Whether the peer is probably reachable.
     pub(super) up: bool,
     pub(super) down_since: Time,
-    /// Whether this instance of the peer has sent a stamp, in this view or an earlier one.
-    pub(super) was_heard: bool,
     /// Whether a pass has arrived since the last acknowledgement.
     pub(super) ack_is_due: bool,
     sent: u64,

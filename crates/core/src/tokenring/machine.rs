@@ -77,7 +77,6 @@ impl TokenRing {
         match message.body {
             Body::Stamp { stamp, echo, answer, .. } => {
                 self.on_stamp(from, stamp, echo, answer, cx);
-                self.on_heard(from, cx);
             }
 
             // The report has to stay true (V2). Suppose B reports that A's pass has not arrived,

@@ -24,9 +24,7 @@ impl TokenRing {
 
         self.blocked.remove(name);
         let lock = self.locks.get_mut(name).expect("the lock is known");
-        if ring.homes.are_older_half {
-            lock.end_embargo(cx.now());
-        }
+        lock.end_embargo(cx.now());
         let mut token = lock.token.take().expect("the token is here");
 
         if !lock.tries.is_empty() {

@@ -11,7 +11,7 @@ use super::{
     state::{Cx, Ring, TokenRing},
     types::{Access, Body, Kind, LockName, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
 };
-use crate::view::{Member, positions::contains};
+use crate::view::positions::contains;
 use alloc::vec::Vec;
 
 /// A member that has answered a recall reports the end of each permit without being asked. The
@@ -130,16 +130,6 @@ fn slots<'a>(grants: impl Iterator<Item = &'a Grant>) -> Vec<u16> {
 }
 
 impl TokenRing {
-    /// Notes a stamp of the member at `from`. A local client may have waited for its first one.
-    pub(super) fn on_heard(&mut self, from: usize, cx: &mut Cx<'_>) {
-        let ring = self.ring.as_mut().expect("messages are handled only in a view");
-        let link = &mut ring.links[from];
-        if !link.was_heard {
-            link.was_heard = true;
-            self.serve_blocked(cx);
-        }
-    }
-
     /// Returns whether local clients have permits.
     pub fn has_permits(&self) -> bool {
         self.locks.values().any(|lock| !lock.permits.is_empty())
@@ -267,18 +257,6 @@ impl TokenRing {
 }
 
 impl Ring {
-    /// Returns whether this instance is in the view and has sent a stamp.
-    pub(super) fn has_heard(&self, member: &Member) -> bool {
-        let position = self.view.position_of(member.id, member.life);
-        position.is_some_and(|position| self.links[position].was_heard)
-    }
-
-    /// Returns whether all other members have sent a stamp, which permits require (H8). A member
-    /// that this version cannot connect to may be too old to respect permits.
-    pub(super) fn has_heard_all(&self) -> bool {
-        self.order.iter().all(|peer| self.links[*peer].was_heard)
-    }
-
     /// Asks all members that the token lists which permits are still in use (H14).
     pub(super) fn send_recalls(&self, name: &LockName, token: &Token, cx: &mut Cx<'_>) {
         for taken in &token.taken {

@@ -6,12 +6,9 @@ use super::{
         Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Sent, Taken,
     },
 };
-use crate::{
-    protocol::{Context, Protocol},
-    view::{
-        View,
-        positions::{each, set_of},
-    },
+use crate::view::{
+    View,
+    positions::{each, set_of},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -27,23 +24,11 @@ struct Found<'a> {
 }
 
 impl Placement {
-    /// The former form of [`Self::next`], which needs no context.
-    #[deprecated(note = "use `Placement::next`")]
-    pub fn of<P: Protocol>(
-        view: &View,
-        old: &Self,
-        reports: &[Option<(&Report, bool)>],
-        next: &View,
-        _: &Context<'_, P>,
-    ) -> Self {
-        Self::next(view, old, reports, next)
-    }
-
     /// Returns where the tokens are in `next`, the view that follows `view`.
     ///
-    /// `old` is how `view` began. `reports` has, for each position of `view`, the report of the member, and whether it
+    /// `reports` has, for each position of `view`, the report of the member, and whether it
     /// leaves without a guard. It has none for a member that did not report, or does not remember its locks (H3, H18).
-    pub fn next(view: &View, old: &Self, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
+    pub fn next(view: &View, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
         let merge =
             Merge { view, reports, next, homes: Homes::new(view), next_homes: Homes::new(next) };
         let lost = set_of((0..view.len()).filter(|position| merge.is_lost(*position)));
@@ -52,12 +37,7 @@ impl Placement {
         // report mentions that lock, so the new home would create a token and grant it at once.
         // After the loss of a home, tokens that are created on demand therefore wait for the
         // embargo too (H2).
-        let unknown_fresh = match (merge.homes.are_older_half, merge.next_homes.are_older_half) {
-            (true, true) => merge.has_lost_home(),
-            // A member of version 0.1.0 does not remember when the last home was lost.
-            (true, false) => true,
-            (false, _) => lost != 0 || old.unknown_fresh,
-        };
+        let unknown_fresh = merge.has_lost_home();
 
         Self { tokens: merge.tokens(lost), lost: lost != 0, unknown_fresh }
     }

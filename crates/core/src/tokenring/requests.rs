@@ -73,11 +73,7 @@ impl TokenRing {
     fn create(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let turn = self.turn(name);
         let ring = self.ring.as_ref().expect("tokens exist only in a view");
-        let fresh = if ring.homes.are_older_half {
-            cx.now() < self.unknown_embargo
-        } else {
-            ring.unknown_fresh
-        };
+        let fresh = cx.now() < self.unknown_embargo;
         let token = Token { sequence: ring.floor, ..Token::new(ring.view.len(), 0, fresh) };
 
         let lock = self.locks.get_mut(name).expect("the lock is known");
@@ -162,7 +158,7 @@ impl TokenRing {
         }
 
         let is_unused = lock.granted.is_none() && !lock.is_wanted_here();
-        let is_embargoed = self.embargo_of(lock).is_some_and(|end| cx.now() < end);
+        let is_embargoed = lock.embargo_end().is_some_and(|end| cx.now() < end);
         let is_free = is_unused && !is_embargoed && !ring.is_wanted_elsewhere(token, false);
         if is_free && ring.links[position].accepts_tokens() {
             self.pass(&name, position, cx);

@@ -85,8 +85,6 @@ pub(super) struct Ring {
     /// By position. The own one is unused.
     pub(super) links: Vec<PassLink>,
     pub(super) homes: Homes,
-    /// Whether a token that is created on demand is fresh, if all members are homes (H2).
-    pub(super) unknown_fresh: bool,
     /// The largest sequence of a token that was forgotten here. New tokens begin after it.
     pub(super) floor: u64,
     /// The first grant of each lock has the sequence after this one.
@@ -133,7 +131,7 @@ impl TokenRing {
     /// Returns when the guards of lost instances for this lock have expired. Another member may know an earlier time.
     pub fn embargo_until(&self, lock: &LockName) -> Time {
         match self.locks.get(lock).filter(|lock| lock.token.is_some()) {
-            Some(lock) => self.embargo_of(lock).unwrap_or(Time::ZERO),
+            Some(lock) => lock.embargo_end().unwrap_or(Time::ZERO),
             None => self.embargo,
         }
     }

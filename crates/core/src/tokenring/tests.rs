@@ -7,7 +7,6 @@ mod acks;
 mod idle;
 mod invariants;
 mod lease;
-mod newcomers;
 mod permits;
 mod placement;
 mod steps;
@@ -19,7 +18,7 @@ use crate::{
     id::{InstanceId, NodeId},
     mutation::Mutation,
     protocol::{Effect, EffectOf, Input, InputOf, Rng, To},
-    testing::{Driver, effects_of, id, member, of_first_release, seconds, view_of},
+    testing::{Driver, effects_of, id, member, seconds, view_of},
     time::Time,
     view::{Member, Value, View},
 };
@@ -46,14 +45,6 @@ fn name(text: &str) -> LockName {
 /// Returns view 1.
 fn view(n: usize, mode: Mode) -> View {
     View { mode, ..view_of(1, (0..n).map(member)) }
-}
-
-/// Returns the same view, in which the last member runs version 0.1.0. All members are homes then.
-fn with_old_member(view: View) -> View {
-    let mut members = view.members.to_vec();
-    let last = members.last_mut().unwrap();
-    *last = of_first_release(last);
-    View { members: members.into(), ..view }
 }
 
 /// Installs view 1 with a lease that does not end. The bootstrap leader is at position 0.

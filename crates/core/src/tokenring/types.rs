@@ -1,10 +1,6 @@
 //! The settings, messages, commands, events and reports of the lock.
 
-use crate::{
-    id::{Name, NodeId},
-    time::Time,
-    view::View,
-};
+use crate::{id::NodeId, time::Time, view::View};
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -163,7 +159,7 @@ pub enum Body {
         echo: u64,
         /// Whether the sender needs an answer at once.
         answer: bool,
-        /// Always true. Version 0.1.0 grants permits only if all members set it.
+        /// Always true, and never read. Recordings have this field.
         shares: bool,
     },
 }
@@ -421,8 +417,6 @@ pub enum Refusal {
     FencesUsedUp,
     /// The lock is used in another way.
     OtherKind(Kind),
-    /// This member does not support permits. Not reported any more: all supported versions do.
-    OldMember(Name),
     /// A lock cannot have this number of permits.
     NoSuchPermits,
     /// There is no such wait, or no such hold.

@@ -327,7 +327,7 @@ impl Values {
         let summary = self.summary();
         let answer = peer.summary.is_none();
 
-        if self.hand_over.is_some() && peer.knows_hand_over() {
+        if self.hand_over.is_some() && peer.summary.is_some() {
             Message::Leaving(summary)
         } else if self.is_stale {
             Message::Stale { summary, answer }
@@ -454,9 +454,7 @@ impl Values {
             peer.confirmed = Some(summary);
         }
 
-        // An earlier version can promise no more than a confirmation.
-        let is_old = peer.summary.is_some() && !peer.knows_hand_over();
-        if let Some(hand_over) = self.hand_over.as_mut().filter(|_| keeps || is_old) {
+        if let Some(hand_over) = self.hand_over.as_mut().filter(|_| keeps) {
             hand_over.kept = hand_over.kept.max(summary.end);
             hand_over.has_promise = true;
         }

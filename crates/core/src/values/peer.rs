@@ -1,7 +1,7 @@
 //! The knowledge of a node about the table of one neighbour.
 
 use super::{Summary, Version};
-use crate::{gossip::Topic, rules, time::Time};
+use crate::{gossip::Topic, time::Time};
 use alloc::collections::VecDeque;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -43,10 +43,5 @@ pub(super) enum Comparison {
 impl Peer {
     pub(super) fn is_ahead(&self) -> bool {
         self.summary.is_some_and(|it| it.end > self.read || self.comparison == Comparison::Again)
-    }
-
-    /// Whether the peer can promise to keep values (K8).
-    pub(super) fn knows_hand_over(&self) -> bool {
-        self.summary.is_some_and(|it| rules::known_to(it.instance) >= rules::DEPARTURES)
     }
 }

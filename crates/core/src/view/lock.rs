@@ -36,10 +36,7 @@ pub struct Placement {
     /// Whether an instance of the view before is lost, so that fresh tokens wait for the embargo
     /// (§4, rule 4).
     pub lost: bool,
-    /// Whether locks that appear in no report may be in use (H2).
-    ///
-    /// If all members know [rules](crate::rules) 2, this means that a home was lost in this change.
-    /// Otherwise it means that some instance was lost in this change or an earlier one.
+    /// Whether locks that appear in no report may be in use, because a home was lost in this change (H2).
     pub unknown_fresh: bool,
 }
 

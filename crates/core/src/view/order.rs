@@ -56,12 +56,6 @@ impl Cut {
     pub fn bootstrap(members: usize) -> Self {
         Self { begins: vec![0; members], ..Self::default() }
     }
-
-    /// The former name of [`Cut::bootstrap`].
-    #[deprecated(note = "use `bootstrap`")]
-    pub fn founding(members: usize) -> Self {
-        Self::bootstrap(members)
-    }
 }
 
 /// An entry of the durable log (T9).

@@ -1,15 +1,12 @@
 //! A group raises its view above that of another branch (V12).
 
 use super::*;
-use crate::{
-    testing::of_first_release,
-    view::{EPOCH_VIEWS, Member},
-};
+use crate::view::EPOCH_VIEWS;
 
-/// The number that p1 proposes for the next view of itself and `p2`, to exceed view `rival`.
-fn proposed_number(p2: Member, rival: u64) -> Option<u64> {
-    let report = Report { life: Some(p2.life), ..idle_report(2, 1) };
-    let value = Value::first(view_of(1, [member(0), p2]), 0);
+/// The number that p1 proposes for the next view of itself and p2, to exceed view `rival`.
+fn proposed_number(rival: u64) -> Option<u64> {
+    let report = Report { life: Some(member(1).life), ..idle_report(2, 1) };
+    let value = Value::first(view_of(1, [member(0), member(1)]), 0);
     let mut p1 = Driver::of(machine(0, 0));
     p1.command(Command::Found { cluster: GROUP_ID, value: value.into() });
 
@@ -25,17 +22,11 @@ fn proposed_number(p2: Member, rival: u64) -> Option<u64> {
 }
 
 #[test]
-fn current_members_skip_epochs_to_exceed_a_distant_rival() {
-    assert_eq!(proposed_number(member(1), EPOCH_VIEWS), Some(EPOCH_VIEWS + 2));
+fn members_skip_epochs_to_exceed_a_distant_rival() {
+    assert_eq!(proposed_number(EPOCH_VIEWS), Some(EPOCH_VIEWS + 2));
 }
 
 #[test]
-fn member_of_first_release_prevents_skipping_epochs() {
-    assert_eq!(proposed_number(of_first_release(&member(1)), EPOCH_VIEWS), None);
-}
-
-#[test]
-fn members_of_any_release_approach_a_close_rival_view_by_view() {
-    assert_eq!(proposed_number(member(1), 5), Some(2));
-    assert_eq!(proposed_number(of_first_release(&member(1)), 5), Some(2));
+fn members_approach_a_close_rival_view_by_view() {
+    assert_eq!(proposed_number(5), Some(2));
 }

@@ -1,7 +1,6 @@
 //! Restarted members with the record of an earlier instance (V6), and their reports (V5).
 
 use super::*;
-use crate::rules;
 use crate::testing::view_with;
 use crate::view::{INSTANCES_MAX, Record, Saved};
 
@@ -59,10 +58,9 @@ fn view_may_list_any_earlier_instance() {
     assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
 }
 
-/// Runs an instance of p1 with the current rules until its patience ends, and returns its last record.
+/// Runs an instance of p1 until its patience ends, and returns its last record.
 fn run_instance(instance: u128, record: Record, inputs: &[InputOf<Idle>]) -> Record {
-    let config = Config { life: rules::current(instance_id(instance)), ..config(0, instance) };
-    let mut p1 = Driver::of(Idle { change: ViewChange::keeping_id(config), members: 0 });
+    let mut p1 = Driver::of(Idle { change: ViewChange::new(config(0, instance)), members: 0 });
     p1.handle(Input::Start(Some(Saved::from(record).into())));
     p1.feed(inputs);
     p1.pass(3000 * MS);
@@ -82,8 +80,7 @@ fn crash_loop_keeps_the_instances_that_promised() {
         record = run_instance(instance, record, &[]);
     }
 
-    let [seventh, eighth] = [7, 8].map(|instance| rules::current(instance_id(instance)));
-    assert_eq!(record.lives, [instance_id(0), seventh, eighth]);
+    assert_eq!(record.lives, [0, 7, 8].map(instance_id));
 }
 
 /// The first of two members is a quorum, so each of its instances starts a ballot. Without memory, it proposes nothing.

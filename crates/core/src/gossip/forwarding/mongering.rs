@@ -129,7 +129,7 @@ pub(crate) fn on_known(
     }
     shared.note_has(from, origin, sequence, sequence);
 
-    // An earlier version answers each message of a block, but one push gets one toss.
+    // A peer may answer each part of a block, but one push gets one toss.
     if shared.store.get(origin, sequence).is_some_and(|it| it.rumor.sequence != sequence) {
         return;
     }

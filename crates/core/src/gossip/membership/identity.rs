@@ -1,6 +1,6 @@
 //! Wrong claims about a node itself: it refutes them, or gives up its name to another process.
 
-use crate::{gossip::Member, id::InstanceId, rules};
+use crate::{gossip::Member, id::InstanceId};
 
 /// How often a process of the same name has to answer a refutation before this one may give up. A
 /// stale record of an earlier instance can look like one answer, but not like several.
@@ -56,10 +56,6 @@ impl Identity {
 /// patience gives up, and the other one gets no further answer.
 fn patience(claim: &Member, own: &Member, is_admitted: bool) -> Option<u32> {
     let is_later = own.life > claim.life;
-    if [claim, own].iter().any(|it| rules::known_to(it.life) < rules::NAMES_BY_LINKS) {
-        return is_later.then_some(ANSWERS);
-    }
-
     match (is_admitted, is_later) {
         (false, true) => Some(ANSWERS),
         (false, false) => Some(2 * ANSWERS),
@@ -97,9 +93,9 @@ mod tests {
     }
 
     #[test]
-    fn links_count_before_start_times_if_both_know_the_rule() {
+    fn links_count_before_start_times() {
         let member = |life| Member::alive(Name::new("a").unwrap(), life, "h:1".into());
-        let [older, later] = [3, 5].map(|number| member(rules::current(InstanceId(number << 100))));
+        let [older, later] = [3, 5].map(|number| member(instance_id(number << 100)));
 
         let order = [
             patience(&older, &later, false),
@@ -108,11 +104,5 @@ mod tests {
             patience(&later, &older, true),
         ];
         assert_eq!(order, [Some(4), Some(8), Some(12), None]);
-
-        let released = member(instance_id(4 << 100));
-        for is_admitted in [false, true] {
-            assert_eq!(patience(&released, &older, is_admitted), None);
-            assert_eq!(patience(&older, &released, is_admitted), Some(4));
-        }
     }
 }

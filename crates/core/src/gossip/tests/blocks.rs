@@ -50,8 +50,3 @@ fn block_stays_unconfirmed_until_its_last_message_is() {
     node.receive(1, digest(0, 6));
     assert_eq!(node.status().unconfirmed, 0);
 }
-
-#[test]
-fn earlier_version_gets_each_message_alone() {
-    assert_eq!(block(9..=11, 1).without_blocks(), [9, 10, 11].map(|it| block(it..=it, 1)));
-}

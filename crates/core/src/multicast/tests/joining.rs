@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    testing::{member, of_first_release, view_of},
+    testing::{member, view_of},
     view::Member,
 };
 
@@ -236,11 +236,6 @@ fn newcomers_skip_messages_that_all_of_them_miss() {
     let effects = d.receive_in(2, 1, empty_chunk(1, 0));
     assert_eq!(effects, [missed(1, 2), CAUGHT_UP, FLUSH, CANCEL_CATCH_UP]);
     assert_eq!(d.status().position, 2);
-}
-
-#[test]
-fn newcomers_skip_nothing_with_a_member_of_the_first_release() {
-    assert_skips_nothing(behind_with(of_first_release(&admitted(1))));
 }
 
 #[test]

@@ -4,7 +4,6 @@ use super::{Cx, Phase, Roles};
 use crate::{
     fitness::{Cause, Handicap},
     id::NodeId,
-    rules,
     time::Time,
 };
 
@@ -15,7 +14,7 @@ impl Roles {
             Cause::SlowDisk => true,
             Cause::CannotSave => self.me.is_automatic(),
             Cause::Stalls => {
-                self.me.is_automatic() && self.plan().is_some_and(|plan| plan.measures_stalls())
+                self.me.is_automatic() && self.plan().is_some_and(|plan| plan.survives_restart())
             }
         }
     }
@@ -23,7 +22,7 @@ impl Roles {
     /// Returns whether this node has no place, and judges itself before it asks for one.
     pub(crate) fn is_judged_as_observer(&self) -> bool {
         let has_no_place = matches!(self.phase, Phase::Observing(_) | Phase::Joining(_));
-        self.observes && has_no_place && self.judges_observers()
+        self.observes && has_no_place
     }
 
     pub(crate) fn is_joining(&self) -> bool {
@@ -32,7 +31,7 @@ impl Roles {
 
     /// Takes the handicap of a node that rests. Returns whether it does without a place.
     pub(crate) fn rests(&mut self, handicap: Option<Handicap>, now: Time) -> bool {
-        let would_report = |member| self.spreading.is_linked(member) || !self.judges_observers();
+        let would_report = |member| self.spreading.is_linked(member);
         let helps = |own| {
             let staying = self.plan().map(|plan| self.spreading.leavers.staying(plan));
             staying.is_none_or(|staying| self.rest.helps(own, &staying.voters, would_report, now))
@@ -79,10 +78,5 @@ impl Roles {
 
         let staying = self.spreading.leavers.staying(plan).voters;
         !self.is_departing() && self.rest.can_spare(&self.me.name, plan, &staying, now)
-    }
-
-    /// False only in the replay of an earlier version.
-    fn judges_observers(&self) -> bool {
-        rules::known_to(self.me.instance) >= rules::FITNESS
     }
 }

@@ -60,7 +60,7 @@ fn machines_that_disagree_hide_no_failure() {
 }
 
 #[test]
-fn job_is_known_without_its_lock_until_any_version_forgets_it() {
+fn job_is_known_without_its_lock_until_it_is_forgotten() {
     let mut cron = Cron::new();
     cron.announce(&daily(DAY), None);
     let mut known = Job::clone(&cron.job_at(0));

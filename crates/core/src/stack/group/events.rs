@@ -9,6 +9,7 @@ use crate::{
     holds::Holds,
     multicast::{self, Multicast},
     protocol::Input,
+    scheduler,
     stack::{Cx, Event},
     tokenring,
     view::{Value, View},
@@ -183,7 +184,7 @@ impl Group {
         self.with_holds(cx, |holds, cx| holds.install(&view, &later, joins, cx));
         let command = tokenring::Command::Install { view: view.clone(), placement, joins };
         self.drive_lock(Input::Command(command), cx);
-        self.jobs.install(view.clone(), cx);
+        self.scheduler.command(scheduler::Command::Install(view.clone()), cx);
         self.drive_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
 
         // A newcomer counts as behind until it reports otherwise.
@@ -201,7 +202,7 @@ impl Group {
     fn on_out(&mut self, left: bool, slow: bool, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
         self.with_holds(cx, Holds::leave_view);
-        self.jobs.leave_view(cx);
+        self.scheduler.command(scheduler::Command::Out, cx);
 
         if let Some(order) = &mut self.order {
             order.step(cx, Multicast::log_position);

@@ -2,7 +2,6 @@
 
 use super::Group;
 use crate::{
-    change,
     holds::{self, Hold, Holds, Mutation, Notice, Refusal},
     id::NodeId,
     protocol::{Context, Input, InputOf, Protocol as _},
@@ -29,17 +28,8 @@ impl Group {
 
     /// Does the work of holds that is repeated with each heartbeat.
     pub(super) fn on_holds_beat(&mut self, cx: &mut Cx<'_>) {
-        let Some(holds) = &self.holds else { return };
-
         let is_stalled = self.change.machine.is_stalled();
-        let was_stalled = holds.machine.is_stalled();
-
-        let joiner = self.change.machine.old_joiner();
-        if joiner != holds.machine.old_joiner() {
-            let joiner = joiner.cloned();
-            self.with_holds(cx, |holds, cx| holds.set_old_joiner(joiner, cx));
-        }
-        if is_stalled != was_stalled {
+        if is_stalled != self.holds.machine.is_stalled() {
             self.with_holds(cx, |holds, cx| holds.set_stalled(is_stalled, cx));
         }
 
@@ -56,8 +46,7 @@ impl Group {
 
     /// Passes the holds with which the view ends to the view change (L9).
     pub(super) fn attach_holds(&mut self, cx: &mut Cx<'_>) {
-        let Some(holds) = &self.holds else { return };
-        let Some(attachment) = holds.machine.attachment() else { return };
+        let Some(attachment) = self.holds.machine.attachment() else { return };
 
         self.change.step(cx, |change, cx| change.attach(attachment, cx));
     }
@@ -68,16 +57,13 @@ impl Group {
         cx: &mut Cx<'_>,
         step: impl FnOnce(&mut Holds, &mut Context<'_, Holds>),
     ) {
-        let Some(holds) = &mut self.holds else { return };
-        holds.step(cx, step);
+        self.holds.step(cx, step);
 
-        let obstacle = holds.machine.obstacle();
-        self.change.machine.exclude_old_nodes(holds.machine.excludes_old_nodes());
         if let Some(lock) = &mut self.lock {
-            lock.machine.set_holds_return(obstacle.is_some_and(|it| it != Refusal::Outside));
+            lock.machine.set_holds_return(self.holds.machine.obstacle() == Some(Refusal::Stalled));
         }
 
-        while let Some(notice) = self.holds.as_mut().and_then(|holds| holds.machine.next_notice()) {
+        while let Some(notice) = self.holds.machine.next_notice() {
             self.on_notice(notice, cx);
         }
     }
@@ -109,7 +95,6 @@ impl Group {
                 cx.emit(tokenring::Event::Refused { lock, ticket, reason }.into());
             }
             Notice::FinalTable => self.attach_holds(cx),
-            Notice::ViewOutdated => self.change.command(change::Command::Renew, cx),
         }
     }
 
@@ -130,6 +115,6 @@ impl Group {
     }
 
     fn omits(&self, mutation: Mutation) -> bool {
-        self.holds.as_ref().is_some_and(|holds| holds.machine.omits(mutation))
+        self.holds.machine.omits(mutation)
     }
 }

@@ -1,11 +1,11 @@
 //! Passes the start, commands, timers and messages to the protocols of the group.
 
-use super::{Group, JobProtocol};
+use super::Group;
 use crate::{
     bootstrap,
     change::{self, ForceError},
     id::{Name, NodeId},
-    jobs, multicast,
+    multicast,
     protocol::Input,
     scheduler,
     stack::{Command, Cx, Event},
@@ -72,19 +72,11 @@ impl Group {
                 }
                 self.drive_order(Input::Command(command), cx);
             }
-            Command::Jobs(command) => {
-                if let JobProtocol::Jobs(jobs) = &mut self.jobs {
-                    jobs.command(command, cx);
-                }
-            }
-            Command::Scheduler(command) => {
-                if let JobProtocol::Scheduler(scheduler) = &mut self.jobs {
-                    scheduler.command(command, cx);
-                }
-            }
+            Command::Scheduler(command) => self.scheduler.command(command, cx),
             Command::Holds(command) => self.drive_holds(Input::Command(command), cx),
             Command::Halt => self.halt(cx),
             Command::Gossip(_)
+            | Command::Jobs(_)
             | Command::Holders(_)
             | Command::Roles(_)
             | Command::Values(_)
@@ -111,9 +103,7 @@ impl Group {
             self.report_pace(cx);
         }
 
-        if self.keeps_order()
-            && let Some(order) = &mut self.order
-        {
+        if let Some(order) = &mut self.order {
             order.step(cx, multicast::Multicast::save_position);
         }
 
@@ -273,17 +263,6 @@ impl Group {
         }
     }
 
-    pub(in crate::stack) fn on_jobs_message(
-        &mut self,
-        from: NodeId,
-        message: jobs::Message,
-        cx: &mut Cx<'_>,
-    ) {
-        if self.is_in_group(from) {
-            self.jobs.on_records(from, message, cx);
-        }
-    }
-
     pub(in crate::stack) fn on_scheduler_message(
         &mut self,
         from: NodeId,
@@ -291,7 +270,7 @@ impl Group {
         cx: &mut Cx<'_>,
     ) {
         if self.is_in_group(from) {
-            self.jobs.on_jobs(from, message, cx);
+            self.scheduler.handle(Input::Message { from, message }, cx);
         }
     }
 

@@ -3,8 +3,7 @@
 use super::{Group, Leaving};
 use crate::{
     bootstrap::{self, Phase},
-    change,
-    holds::{self, Holds},
+    change, holds,
     id::NodeId,
     multicast::{self, Multicast},
     roles::{Action, Condition, Standing, lacks_disk},
@@ -38,7 +37,7 @@ impl Group {
         let is_changing = change.has_reported() && change.reaches_quorum();
 
         // The others go by the mark of the instance, so this member must not count itself differently.
-        let saves_holds = self.holds.as_ref().map(|it| &it.machine).is_some_and(Holds::has_disk);
+        let saves_holds = self.holds.machine.has_disk();
 
         Some(Condition {
             has_peer: self.has_own_peer(),
@@ -121,6 +120,6 @@ impl Group {
     pub(in crate::stack) fn has_clients(&self) -> bool {
         self.lock.as_ref().is_some_and(|lock| lock.machine.has_clients())
             || self.order.as_ref().is_some_and(|order| order.machine.has_pending_sends())
-            || self.holds.as_ref().is_some_and(|holds| holds.machine.has_requests())
+            || self.holds.machine.has_requests()
     }
 }

@@ -255,7 +255,8 @@ fn older_plan_does_not_win_because_a_clock_was_set_back() {
     let newest = fleet.node(observer).plan().unwrap().clone();
     let earlier_instance = InstanceId(fleet.node(observer).instance().0 + 1);
     let voters = vec![roles::Voter::new(name(observer), earlier_instance, None)];
-    let older = roles::Plan { view: newest.view - 1, ..newest.with_voters(voters) };
+    let mut older = newest.with_voters(voters);
+    older.view -= 1;
 
     let message = Message::Roles(roles::Message::Plan(older.into()));
     fleet.input(observer, Input::Message { from: id(0), message });

@@ -48,11 +48,6 @@ fn terms(ttl: Duration) -> Terms {
     Terms::new(name(7), ttl, 0)
 }
 
-/// Returns a stack with the rules of the releases that have no holds.
-fn old_stack(config: Config) -> Stack {
-    Stack::keeping_id(config.marked(crate::rules::NODE))
-}
-
 #[expect(clippy::disallowed_methods, reason = "tests can leave out a rule")]
 fn omit(stack: &mut Stack, mutation: Option<holds::Mutation>) {
     if let Some(mutation) = mutation {

@@ -5,7 +5,6 @@ use super::{
     *,
 };
 use crate::{
-    change::depends_on_witness,
     roles::{self, Storage},
     values::{
         Command::{Load, Saved},
@@ -15,7 +14,7 @@ use crate::{
 
 impl Group<Stack> {
     /// Stops a node that will start again.
-    fn terminate(&mut self, i: usize) {
+    pub(super) fn terminate(&mut self, i: usize) {
         self.command(i, Command::Roles(roles::Command::KeepStorage));
         self.shut_down(&[i]);
     }
@@ -26,12 +25,12 @@ impl Group<Stack> {
     }
 
     /// Returns the absent members in the plan of a node, and whether the first one is the witness.
-    fn absent(&self, i: usize) -> (Vec<usize>, bool) {
+    pub(super) fn absent(&self, i: usize) -> (Vec<usize>, bool) {
         let absent = &self.node(i).plan().unwrap().absent;
         (absent.members.iter().map(|it| self.index(it.name.id())).collect(), absent.has_witness)
     }
 
-    fn grants(&mut self, i: usize) -> bool {
+    pub(super) fn grants(&mut self, i: usize) -> bool {
         let before = self.fences(i).len();
         self.lock(i, 100 + before as u64);
         self.run(5000 * MS);
@@ -40,7 +39,7 @@ impl Group<Stack> {
 }
 
 /// Returns three machines with data directories, and their order in the view.
-fn trio() -> (Group<Stack>, [usize; 3]) {
+pub(super) fn trio() -> (Group<Stack>, [usize; 3]) {
     let trio = fleet(3, 1);
     let members = trio.members(0).try_into().unwrap();
     (trio, members)
@@ -251,29 +250,6 @@ fn witness_that_has_voted_is_still_a_former_member() {
 
     assert_eq!(trio.recover(third, &[first, second], 0), None);
     assert_eq!(trio.members(third), [third]);
-}
-
-#[test]
-fn only_members_beside_a_witness_cannot_be_downgraded() {
-    let (mut trio, [first, second, third]) = trio();
-    let refused =
-        |trio: &Group<Stack>| [first, second, third].map(|i| depends_on_witness(&trio.records[&i]));
-    assert_eq!(refused(&trio), [false; 3]);
-
-    trio.terminate(third);
-    assert_eq!(refused(&trio), [true, true, false]);
-
-    trio.terminate(first);
-    assert_eq!(refused(&trio), [false; 3]);
-}
-
-#[test]
-fn open_promise_prevents_a_downgrade() {
-    let (mut trio, [first, _, third]) = trio();
-    trio.kill(third);
-
-    trio.run_until(|trio| trio.records[&first].promised.is_some());
-    assert!(depends_on_witness(&trio.records[&first]));
 }
 
 #[test]

@@ -125,15 +125,8 @@ fn request_finds_token_after_forgotten_pass() {
 /// A new token would be granted at once, although the lock may be in use.
 #[test]
 fn fresh_token_is_kept_until_its_wait_ends() {
-    // Under the rules of version 0.1.0, a new token waits only if `unknown_fresh` is set.
-    let old_rules = [(false, false, Time::ZERO, 1), (false, true, Time::ZERO, 0)];
-    let current_rules = [(true, false, Time::MAX, 1), (true, false, Time::ZERO, 0)];
-
-    for (are_older_half, unknown_fresh, embargo, kept) in [old_rules, current_rules].concat() {
+    for (embargo, kept) in [(Time::MAX, 1), (Time::ZERO, 0)] {
         let (mut net, lock) = setup();
-        let ring = net.members[0].ring.as_mut().unwrap();
-        ring.homes.are_older_half = are_older_half;
-        ring.unknown_fresh = unknown_fresh;
         net.members[0].lock_mut(&lock).accept_token(Token::new(3, 0, true), 0, 1, embargo);
 
         net.check_idle(3);

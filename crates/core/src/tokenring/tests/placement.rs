@@ -6,7 +6,6 @@ use crate::testing::instance_id;
 /// A change of a view with three members, whose reports are empty at first.
 struct Change {
     old: View,
-    placement: Placement,
     reports: Vec<Option<Report>>,
     /// The members that leave.
     leavers: Vec<usize>,
@@ -18,7 +17,6 @@ fn change() -> Change {
     let report = Report { received: vec![Received::default(); 3], ..Report::default() };
     Change {
         old: view(3, Mode::Rest),
-        placement: Placement::default(),
         reports: vec![Some(report); 3],
         leavers: vec![],
         survivors: vec![0, 1, 2],
@@ -59,7 +57,7 @@ impl Change {
 
     fn place_in(&self, next: &View) -> Placement {
         let report = |p: usize| Some((self.reports[p].as_ref()?, self.leavers.contains(&p)));
-        Placement::next(&self.old, &self.placement, &[0, 1, 2].map(report), next)
+        Placement::next(&self.old, &[0, 1, 2].map(report), next)
     }
 
     /// Returns a new token at the home of the lock.
@@ -188,16 +186,6 @@ fn circulating_token_is_always_placed() {
 }
 
 #[test]
-fn unknown_locks_stay_fresh_beside_old_member() {
-    let mut change = change();
-    change.old = with_old_member(change.old);
-    assert_eq!(change.place(), Placement::default());
-
-    change.placement.unknown_fresh = true;
-    assert_eq!(change.place(), Placement { unknown_fresh: true, ..Placement::default() });
-}
-
-#[test]
 fn member_without_memory_counts_as_lost() {
     // H3: a member that does not remember its locks.
     let mut change = change();
@@ -278,7 +266,6 @@ fn older_half_of_members_are_homes() {
     let view = view_of(1, members);
 
     assert_eq!(homes(&view), [1, 3, 4].into());
-    assert_eq!(homes(&with_old_member(view)), (0..5).collect());
 }
 
 #[test]
@@ -291,15 +278,4 @@ fn unknown_locks_are_fresh_only_after_loss_of_home() {
         let tokens = vec![change.regenerated("a")];
         assert_eq!(change.place(), Placement { tokens, lost: true, unknown_fresh });
     }
-}
-
-/// A member of version 0.1.0 does not remember when the last home was lost.
-#[test]
-fn unknown_locks_are_fresh_when_old_member_joins() {
-    let change = change();
-    let mut next = change.next();
-    let joiner = Member { incarnation: 2, ..of_first_release(&member(3)) };
-    next.members = next.members.iter().cloned().chain([joiner]).collect();
-
-    assert_eq!(change.place_in(&next), Placement { unknown_fresh: true, ..Placement::default() });
 }

@@ -7,14 +7,6 @@ use super::{
 use crate::testing::{self, instance_id};
 
 impl Single {
-    /// Like [`Self::leased`], in a group with a member of version 0.1.0.
-    fn beside_old_member(me: usize) -> Self {
-        let mut node = Self::new(me, 3);
-        node.install_view(with_old_member(view(3, Mode::Rest)), Placement::default());
-        node.renew();
-        node
-    }
-
     /// Installs a view of the same members with this number.
     fn install(&mut self, number: u64, placement: Placement) -> Vec<Out> {
         self.install_view(View { number, ..self.view().clone() }, placement)
@@ -157,29 +149,6 @@ fn new_member_waits_for_embargo() {
 }
 
 #[test]
-fn second_loss_prolongs_embargo_beside_old_member() {
-    let mut node = Single::beside_old_member(0);
-    node.next_view(placed(0, true));
-
-    node.now = seconds(12);
-    node.install(3, placed(0, true));
-    assert_eq!(node.machine.status().embargo_until, seconds(12) + EMBARGO);
-
-    node.now = seconds(13);
-    node.install(4, Placement { lost: false, ..placed(0, true) });
-    assert_eq!(node.machine.status().embargo_until, seconds(12) + EMBARGO);
-}
-
-#[test]
-fn unknown_lock_waits_beside_old_member() {
-    let me = home(&with_old_member(view(3, Mode::Rest)), &name("a"));
-    let mut node = Single::beside_old_member(me);
-    node.next_view(Placement { lost: true, unknown_fresh: true, tokens: vec![] });
-    assert_eq!(node.granted(1), None);
-    assert!(node.has_token());
-}
-
-#[test]
 fn unknown_lock_waits_only_after_loss_of_home() {
     let me = home(&view(3, Mode::Rest), &name("a"));
     for unknown_fresh in [false, true] {
@@ -192,18 +161,6 @@ fn unknown_lock_waits_only_after_loss_of_home() {
         node.next_view(Placement { lost: true, ..Placement::default() });
         assert!(node.guards() == 1 || node.granted(2).is_some());
     }
-}
-
-/// A member of version 0.1.0 joins for a while. Its view may forget locks that are under embargo.
-#[test]
-fn wait_outlasts_view_with_earlier_version() {
-    let me = home(&view(3, Mode::Rest), &name("a"));
-    let mut node = Single::leased(me);
-    node.next_view(Placement { lost: true, ..Placement::default() });
-    node.next_view(Placement { unknown_fresh: true, ..Placement::default() });
-    node.next_view(Placement::default());
-
-    assert_eq!(node.granted(1), None);
 }
 
 #[test]

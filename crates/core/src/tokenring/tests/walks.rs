@@ -76,18 +76,11 @@ fn guards(machine: &TokenRing) -> impl Iterator<Item = (&LockName, &Grant)> {
     machine.locks.iter().flat_map(|(name, lock)| lock.guards().map(move |grant| (name, grant)))
 }
 
-/// Returns an instance. With a quarter of the seeds, some members run version 0.1.0.
-fn instance(seed: u64, number: u128) -> InstanceId {
-    let is_old = (seed / 4).is_multiple_of(4) && number.is_multiple_of(2);
-    if is_old { InstanceId(number) } else { instance_id(number) }
-}
-
 impl Walk {
     fn new(seed: u64, kind: Views, mutation: Option<Mutation>) -> Self {
         let n = 2 + (seed % 4) as usize;
         let mode = if seed % 5 == 4 { Mode::Circulate } else { Mode::Rest };
         let lease = Duration::from_secs(if kind == Views::One { 3_600 } else { 1 });
-        let member = |i: usize| Member { life: instance(seed, i as u128), ..member(i) };
         let first = View { mode, lease, ..view_of(1, (0..n).map(member)) };
 
         let forgets = kind == Views::Many && seed.is_multiple_of(3);

@@ -7,7 +7,6 @@
 use super::{Values, is_saved};
 use crate::{
     id::NodeId,
-    rules,
     values::{Cx, Event, Message, Summary, Timer, peer::Peer},
     view::View,
 };
@@ -40,7 +39,6 @@ pub(super) struct Exchanges {
 struct Members {
     view: u64,
     others: Vec<NodeId>,
-    know_exchanges: bool,
 }
 
 /// One attempt to exchange values with the members of one view. It serves all tickets from before its start.
@@ -88,8 +86,6 @@ impl Values {
         exchanges.members = view.map(|view| Members {
             view: view.number,
             others: view.members.iter().map(|it| it.id).filter(|other| *other != id).collect(),
-            know_exchanges: rules::known_to_all(view.members.iter().map(|it| it.life))
-                >= rules::EXCHANGES,
         });
         exchanges.is_complete &= view.is_some();
 
@@ -246,20 +242,18 @@ impl Values {
             answers: BTreeMap::new(),
         });
 
-        if self.exchanges.members.as_ref().is_some_and(|it| it.know_exchanges) {
-            self.send_exchange(cx);
-        }
+        self.send_exchange(cx);
     }
 
-    /// Finishes the open round if it can. Beside a member without exchanges, it does so at once.
+    /// Finishes the open round if it can.
     fn finish_round(&mut self, cx: &mut Cx<'_>) -> bool {
         let Some(members) = &self.exchanges.members else { return false };
         let Some(round) = &self.exchanges.round else { return false };
-        if members.know_exchanges && !self.is_finished(round, &members.others) {
+        if !self.is_finished(round, &members.others) {
             return false;
         }
 
-        self.exchanges.is_complete |= members.know_exchanges;
+        self.exchanges.is_complete = true;
         self.exchanges.finished = round.ticket;
         self.exchanges.copy_rounds = self.exchanges.copy_rounds.map(|left| left.saturating_sub(1));
         self.exchanges.round = None;

@@ -2,17 +2,14 @@
 
 use super::*;
 use crate::{
-    id::InstanceId,
     protocol::{Context, To},
-    rules,
     testing::{self, id, messages},
-    view::{Member, View},
+    view::View,
 };
 
-/// A view of the first three nodes, which run the current rules.
+/// A view of the first three nodes.
 fn view(number: u64) -> View {
-    let current = |node| Member { life: rules::current(InstanceId(9)), ..testing::member(node) };
-    testing::view_of(number, (0..3).map(current))
+    testing::view(number, 3)
 }
 
 fn install(node: &mut Driver<Values>, view: &View) -> Vec<EffectOf<Values>> {
@@ -137,16 +134,4 @@ fn missing_value_stops_an_exchange_only_among_newcomers() {
     let summary = Some(same_table(&node, 2));
     let witness = Message::Exchanged { request, summary, is_saved: true, is_complete: true };
     assert!(finishes(&receive(&mut node, 2, witness)));
-}
-
-#[test]
-fn exchange_beside_an_earlier_version_ends_at_once() {
-    let mut node = member(Vec::new());
-    let mut members = view(2).members.to_vec();
-    members[2] = testing::of_first_release(&members[2]);
-    install(&mut node, &testing::view_of(2, members));
-
-    let effects = node.command(Command::Exchange(1));
-    assert!(finishes(&effects));
-    assert_eq!(messages(effects).count(), 0);
 }

@@ -1,7 +1,7 @@
 //! The answers to requests about holds, and the effect of holds on waiting clients and on records.
 
 use super::*;
-use crate::holds::{Change, NOTE_BYTES_MAX, TABLE_BYTES_MAX, forbids_downgrade};
+use crate::holds::{Change, NOTE_BYTES_MAX, TABLE_BYTES_MAX};
 
 fn refused(refusal: Refusal) -> Answer {
     Answer::Refused(refusal)
@@ -16,11 +16,6 @@ fn breaking(ticket: u64) -> Ask {
 }
 
 impl Fleet {
-    fn forbids_downgrade(&self, node: usize) -> bool {
-        let saved = &self.disks[&node];
-        forbids_downgrade(&self.group.records[&node], saved.view, saved.holds.len() as u64)
-    }
-
     /// Returns a group of one whose view has begun with holds of at least this size in total.
     fn with_table(bytes: usize, ttl: Duration) -> Self {
         let hold = |number: usize| Hold {
@@ -36,7 +31,7 @@ impl Fleet {
         let holds = holds.map(|hold| (hold.id, hold)).collect();
 
         let mut fleet = Self::new(1, None);
-        fleet.disks.insert(0, Saved { view: 1, switches: 0, holds });
+        fleet.disks.insert(0, Saved::new(1, holds));
         fleet.cut_power();
         fleet
     }
@@ -60,21 +55,15 @@ fn wrong_release_changes_nothing() {
 }
 
 #[test]
-fn detached_hold_keeps_holds_on_until_anybody_releases_it() {
+fn anybody_can_release_a_detached_hold() {
     let mut fleet = Fleet::new(3, None);
     let guard = fleet.guard(0, Access::Exclusive);
     let id = fleet.convert(guard, detached()).id;
-    let switch_off = |ticket| Ask::Switch { ticket, is_on: false };
-    assert_eq!(fleet.ask(1, switch_off), Some(refused(Refusal::Detached(lock()))));
 
     let release = |ticket| Ask::Release { ticket, lock: lock(), id, is_holder: false };
     assert_eq!(fleet.ask(2, release), Some(Answer::Released));
     assert_eq!(fleet.ask(1, release), Some(refused(Refusal::Unknown)));
     assert_eq!(fleet.renew(0, id), Some(Renewal::Ended));
-    assert_eq!(fleet.ask(1, switch_off), Some(Answer::Switched { remaining: 0 }));
-
-    fleet.cut_power();
-    assert_eq!(fleet.holds(2).obstacle(), Some(Refusal::Off));
 }
 
 #[test]
@@ -217,33 +206,6 @@ fn break_does_not_claim_a_take_that_the_next_view_repeats() {
 
     let Some(Answer::Broken(broken)) = fleet.answer(ticket) else { panic!("no answer") };
     assert_eq!(broken.is_empty(), fleet.state(0, hold) == Some(State::Held));
-}
-
-#[test]
-fn live_hold_forbids_a_downgrade() {
-    let mut fleet = Fleet::new(3, None);
-    assert!(!fleet.forbids_downgrade(1));
-    let hold = fleet.hold(0, TTL);
-    assert!(fleet.forbids_downgrade(1));
-
-    // In a new view, only the record has the hold.
-    fleet.cut_power();
-    assert_eq!(fleet.disks[&1].view, 1);
-    assert!(fleet.forbids_downgrade(1));
-
-    fleet.release(0, hold);
-    assert!(!fleet.forbids_downgrade(1));
-}
-
-#[test]
-fn oversized_view_ends_after_its_holds() {
-    let mut fleet = Fleet::with_table(100_000, TTL);
-    assert_eq!(fleet.group.view_number(0), Some(2));
-    assert!(forbids_downgrade(&fleet.group.records[&0], 2, 0), "the record alone is too large");
-
-    fleet.run(2 * TTL);
-    assert_eq!(fleet.group.view_number(0), Some(3));
-    assert!(!fleet.forbids_downgrade(0));
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Walk {
         self.instances += 1;
         let peer = &mut self.peers[i];
         peer.machine = TokenRing::new(config(i));
-        peer.instance = instance(self.seed, self.instances);
+        peer.instance = instance_id(self.instances);
         peer.view = None;
         peer.leaving = false;
         peer.timers.clear();
@@ -75,7 +75,7 @@ impl Walk {
         };
         let reports: Vec<_> = reporters.iter().map(report).collect();
 
-        let placement = Placement::next(&last, &self.views.last().unwrap().1, &reports, &next);
+        let placement = Placement::next(&last, &reports, &next);
         self.views.push((next, placement));
     }
 
