@@ -8,7 +8,7 @@ use super::message::{Caller, Code, Reply, Request};
 use crate::args::maelstrom::{Maelstrom, Workload};
 use roundelay::{
     Builder, Engine, Gossip, Group, Limits, Node, NodeId, Strategy, Time,
-    core::node::{Command, Event},
+    core::stack::{Command, Event},
 };
 use std::{collections::VecDeque, time::Duration};
 

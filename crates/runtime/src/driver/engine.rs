@@ -1,20 +1,21 @@
 //! A node without sockets, threads and clock, for applications with a network of their own.
 //!
-//! It sends the same bytes as [`Driver`](super::Driver). Its interface shows the types of the core, so it
-//! runs a [`Node`], whose enums never grow.
+//! It runs the same [`Stack`] as [`Driver`](super::Driver), and sends the same bytes.
 
 use super::{start, timers::Timers};
 use crate::{
     error::StartError,
-    plan::Plan,
+    plan::{Neighbors, Plan},
     wire::{self, DecodeCache, Decoded, Parts, WireError},
 };
 use bytes::{Bytes, BytesMut};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     Context, Effect, EffectOf, Input, NodeId, Protocol as _, Rng, Time,
-    node::{Command, Event, Message, Node, Timer},
-    stack,
+    roles::{self, Storage},
+    scheduler,
+    stack::{Command, Event, Message, Stack, Timer},
+    values,
 };
 use std::collections::BTreeMap;
 
@@ -24,10 +25,12 @@ use std::collections::BTreeMap;
 /// The caller passes [inputs](Self::input) and [frames](Self::receive) to it, together with the time. After each
 /// batch, the caller sends the frames that [`Engine::end_batch`] returns, and looks at the [events](Self::events).
 /// [`Input::LinkUp`] tells the engine which peers it can send to. The network may lose, duplicate, delay and reorder
-/// frames. The engine stores nothing on disk.
+/// frames. The engine behaves like a node without a data directory, so the caller has no saves to confirm.
+///
+/// A rumor can be a [block](roundelay_core::gossip::Block) of several messages, if its publisher has packed them.
 ///
 /// ```
-/// use roundelay::{Group, Node, Time, core::{Input, node::Event}};
+/// use roundelay::{Group, Node, Time, core::{Input, stack::Event}};
 ///
 /// let mut engine = Node::builder("p1").group(Group::of(["p1"])).engine()?;
 /// engine.input(Time::ZERO, Input::Start(None));
@@ -37,10 +40,12 @@ use std::collections::BTreeMap;
 /// ```
 #[derive(Debug)]
 pub struct Engine {
-    node: Node,
+    stack: Stack,
+    /// The commands that follow the start.
+    settings: Vec<Command>,
     rng: Rng,
     timers: Timers<Timer>,
-    effects: Vec<EffectOf<Node>>,
+    effects: Vec<EffectOf<Stack>>,
     events: Vec<Event>,
     frames: BTreeMap<NodeId, BytesMut>,
     /// Each message is encoded into this buffer, once for all receivers.
@@ -56,11 +61,18 @@ pub struct FrameError(#[from] WireError);
 
 impl Engine {
     pub(crate) fn new(plan: &Plan) -> Result<Self, StartError> {
+        let mut instance = start::new_instance()?;
+        if plan.group.is_some() {
+            // The other members must not count on a log of this one.
+            instance = roles::fixed(instance, Storage::Memory);
+        }
+
         // The engine has no address, because the caller connects the peers.
-        let config = plan.core(start::new_instance()?, String::new(), &[]);
+        let config = plan.core(instance, String::new(), &[]);
 
         Ok(Self {
-            node: Node::new(config),
+            stack: Stack::new(config),
+            settings: settings(plan),
             rng: Rng::from_seed(start::random()?),
             timers: Timers::new(),
             effects: Vec::new(),
@@ -73,8 +85,8 @@ impl Engine {
     }
 
     /// Returns the state machine, to inspect its state.
-    pub fn node(&self) -> &Node {
-        &self.node
+    pub fn stack(&self) -> &Stack {
+        &self.stack
     }
 
     /// Handles a command of the application.
@@ -84,12 +96,13 @@ impl Engine {
 
     /// Handles one input. The first input is [`Input::Start`], and `now` must never decrease.
     pub fn input(&mut self, now: Time, input: Input<Message, Timer, Command>) {
+        let is_start = matches!(input, Input::Start(_));
         let mut effects = std::mem::take(&mut self.effects);
-        self.node.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
+        self.stack.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
 
         for effect in effects.drain(..) {
             match effect {
-                Effect::Send { to, message } => self.send(to.peers(), &message.into()),
+                Effect::Send { to, message } => self.send(to.peers(), &message),
                 Effect::SetTimer { timer, after } => self.timers.set(timer, now, after),
                 Effect::CancelTimer(timer) => self.timers.cancel(timer),
                 // The engine has no disk.
@@ -99,6 +112,12 @@ impl Engine {
         }
 
         self.effects = effects;
+
+        if is_start {
+            for command in std::mem::take(&mut self.settings) {
+                self.command(now, command);
+            }
+        }
     }
 
     /// Handles a frame from a peer.
@@ -111,10 +130,7 @@ impl Engine {
             let join = |part| self.parts.entry(from).or_default().add(part);
             let decoded = wire::decode(bytes?, &mut self.cache, join)?;
 
-            // A node ignores the protocols that only a stack has.
-            if let Decoded::Message(message) | Decoded::Labeled(message, _) = decoded
-                && let Ok(message) = Message::try_from(message)
-            {
+            if let Decoded::Message(message) | Decoded::Labeled(message, _) = decoded {
                 self.input(now, Input::Message { from, message });
             }
         }
@@ -149,7 +165,7 @@ impl Engine {
         std::mem::take(&mut self.events)
     }
 
-    fn send(&mut self, to: &[NodeId], message: &stack::Message) {
+    fn send(&mut self, to: &[NodeId], message: &Message) {
         let encoded = wire::encode_in_parts(message, &mut self.encoded);
 
         for peer in to {
@@ -161,4 +177,15 @@ impl Engine {
 
         self.encoded.clear();
     }
+}
+
+/// Returns the commands that the driver of a node without a data directory gives after the start.
+fn settings(plan: &Plan) -> Vec<Command> {
+    let mut commands: Vec<_> = plan.role_settings().into_iter().map(Command::Roles).collect();
+    commands.push(Command::Scheduler(scheduler::Command::Configure { has_disk: false }));
+
+    if matches!(plan.gossip, Some((Neighbors::Joined(_), _))) {
+        commands.push(Command::Values(values::Command::Load(Vec::new())));
+    }
+    commands
 }

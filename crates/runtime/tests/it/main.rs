@@ -5,6 +5,7 @@
 
 mod calendar;
 mod data_dir;
+mod engine;
 #[cfg(unix)]
 mod examples;
 mod generated;

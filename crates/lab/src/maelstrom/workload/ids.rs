@@ -5,7 +5,7 @@ use super::{App, Caller, Context, Reply, Request, enqueue, not_supported};
 use roundelay::{
     LockName,
     core::{
-        node::{Command, Event},
+        stack::{Command, Event},
         tokenring::{self, Access, Wait},
     },
 };

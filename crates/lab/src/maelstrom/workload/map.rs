@@ -7,7 +7,7 @@ use roundelay::{
     Delivery, NodeId, SNAPSHOT_BYTES_MAX,
     core::{
         multicast::{self, DELIVERY_OVERHEAD, Refusal},
-        node::{Command, Event},
+        stack::{Command, Event},
     },
 };
 use serde::{Deserialize, Serialize};
@@ -150,7 +150,7 @@ impl App for Map {
 
     /// Sends waiting operations until the total order accepts no more.
     fn on_batch(&mut self, cx: &mut Context<'_>) {
-        while self.is_member && cx.engine.node().accepts_sends() {
+        while self.is_member && cx.engine.stack().accepts_sends() {
             let Some((caller, operation)) = self.waiting.pop_front() else { break };
             self.tickets += 1;
             let ticket = self.tickets;

@@ -12,7 +12,7 @@ use roundelay::{
     Time,
     core::{
         gossip::{self, Refusal},
-        node::{Command, Event},
+        stack::{Command, Event},
     },
 };
 use serde_json::Value;
