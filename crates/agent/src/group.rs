@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use observer::Upstream;
 use roundelay::{
     FailedLink, Name, Node, NodeId, PeerState, View,
-    core::{node::Status, time::longest_elsewhere},
+    core::{stack::Status, time::longest_elsewhere},
     host::clock::wall_time,
 };
 use roundelay_agent_core::readiness::Readiness;

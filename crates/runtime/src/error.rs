@@ -233,12 +233,6 @@ pub enum LockError {
         /// How the lock is used.
         used: Kind,
     },
-    /// A member runs a version that does not support shared and counted locks.
-    #[error("{member} runs an older version without shared locks and permits; upgrade it first")]
-    OldMember {
-        /// The member.
-        member: Name,
-    },
     /// The name of the lock is not valid.
     #[error(transparent)]
     BadName(#[from] BadLockName),
@@ -281,7 +275,6 @@ impl LockError {
 
         match refusal {
             Refusal::OtherKind(used) => Self::OtherKind { asked, used },
-            Refusal::OldMember(member) => Self::OldMember { member },
             Refusal::NoSuchPermits => Self::NoSuchPermits,
             Refusal::NotStarted => Self::NotStarted,
             // The last two only go to callers that have given up.

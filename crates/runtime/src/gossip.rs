@@ -12,10 +12,9 @@ use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{
-    Name, NodeId,
+    NodeId,
     gossip::{Block, Gossip, Member, Origin, Topic},
     id::MessageId,
-    rules,
 };
 use std::{
     future::poll_fn,
@@ -128,12 +127,6 @@ impl Node {
             core.gossip().into_iter().flat_map(Gossip::former_members).cloned().collect()
         })
         .await
-    }
-
-    /// Returns a running node of the joined network that drops [stamps](crate::Stamp) and keeps no values, if there is one.
-    pub async fn node_without_stamps(&self) -> Option<Name> {
-        let is_old = |it: &&Member| rules::known_to(it.life) < rules::VALUES && it.is_announced();
-        self.inspect(move |core| Some(core.gossip()?.members().find(is_old)?.name.clone())).await
     }
 
     /// Subscribes to the rumors of a topic from now on.

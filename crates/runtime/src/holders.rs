@@ -15,7 +15,6 @@ use futures_util::{
 use roundelay_core::{
     Member, Name, NodeId, View,
     holders::{Clients, Question},
-    rules,
     tokenring::{LockName, LockStatus},
 };
 use std::{
@@ -124,7 +123,7 @@ impl Node {
         let members = view
             .members
             .iter()
-            .filter(|member| can_answer(member) && member.id != self.name().id())
+            .filter(|member| member.id != self.name().id())
             .map(|member| member.id)
             .collect();
         let ticket = self.shared().ticket();
@@ -258,18 +257,13 @@ impl Watcher {
     }
 }
 
-/// Returns whether a member runs a version that understands the question.
-fn can_answer(member: &Member) -> bool {
-    rules::known_to(member.life) >= rules::JOBS
-}
-
-/// Waits until all members that can answer have done so, or until the time is up.
+/// Waits until all members have answered, or until the time is up.
 async fn collect_answers(view: &View, mut answers: mpsc::Receiver<(NodeId, Clients)>) -> Holders {
     let deadline = Instant::now() + ANSWER_TIMEOUT;
     let mut silent: Vec<&Member> = view.members.iter().collect();
     let mut all = Holders::default();
 
-    while silent.iter().any(|member| can_answer(member))
+    while !silent.is_empty()
         && let Ok(Some((id, clients))) = timeout_at(deadline, answers.recv()).await
     {
         if let Some(index) = silent.iter().position(|member| member.id == id) {

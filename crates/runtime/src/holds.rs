@@ -239,25 +239,10 @@ impl Node {
         }
     }
 
-    /// Turns holds on or off for the whole group, and returns the number of holds that remain.
-    ///
-    /// Before a downgrade, turn holds off and repeat the call until it returns 0. Running holders have to
-    /// [return](Node::return_hold) their holds meanwhile.
-    ///
-    /// # Errors
-    ///
-    /// [`HoldError::Detached`]: holds stay on until all detached ones have ended.
-    pub async fn switch_holds(&self, is_on: bool) -> Result<u64, HoldError> {
-        match query::send(self, |ticket| Command::Switch { ticket, is_on }).await? {
-            Answer::Switched { remaining } => Ok(remaining),
-            answer => Err(error_of(answer)),
-        }
-    }
-
     /// Acquires an ordinary guard beside a hold, before all waiting clients. Keep renewing the hold until this returns,
     /// and [end](Node::end_hold) it afterwards.
     ///
-    /// Call this when [`HoldsStatus::obstacle`] is [`HoldError::Off`], [`HoldError::OldMember`] or [`HoldError::Stalled`].
+    /// Call this when [`HoldsStatus::obstacle`] is [`HoldError::Stalled`].
     /// At other times, clients that wait at other members can delay it until the hold ends.
     ///
     /// # Errors
@@ -274,7 +259,6 @@ impl Node {
         match Guard::beside(self, &lock, &hold).await.map_err(|Stopped| HoldError::Stopped)? {
             Ok(guard) => Ok(guard),
             Err(Refusal::NotStarted | Refusal::Leaving) => Err(HoldError::Outside),
-            Err(Refusal::OldMember(name)) => Err(HoldError::OldMember(name)),
             Err(Refusal::TooMany | Refusal::FencesUsedUp) => Err(HoldError::TooMany),
             Err(_) => {
                 // A member that is excluded forgets all holds, although they continue.

@@ -100,9 +100,6 @@ pub enum JobError {
     /// The lock is shared, or has permits.
     #[error("a job needs its lock exclusively")]
     NotExclusive,
-    /// This member has to be upgraded first.
-    #[error("{0} runs a version that cannot remember jobs like this one; upgrade it first")]
-    OldMember(Name),
     /// The caller has waited longer than [`Request::longest_wait`].
     #[error("the call has waited too long for the lock, so the job is left to the next call")]
     TooLate,
@@ -205,7 +202,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// [`JobError::Unknown`], [`JobError::OldMember`], or [`JobError::Lost`] if the node is not a member.
+    /// [`JobError::Unknown`], or [`JobError::Lost`] if the node is not a member.
     pub async fn pause_job(
         &self,
         job: LockName,
@@ -272,7 +269,6 @@ impl Node {
 
         match self.ask(|reply| request::Request::Job { ticket, command, reply }).await {
             Ok(Answer::Refused(refusal)) => Err(match refusal {
-                Refusal::OldMember(name) => JobError::OldMember(name),
                 Refusal::TooLate => JobError::TooLate,
                 Refusal::TooMany => JobError::TooMany,
                 Refusal::OtherLock(lock) => JobError::OtherLock(lock),

@@ -1,8 +1,7 @@
 //! Labels: facts about an ordered message that travel beside it.
 //!
-//! A label is never part of a payload, and the core never sees it. Earlier versions drop it. The
-//! order is therefore the same with and without labels, and a node that lacks one still delivers
-//! the message.
+//! A label is never part of a payload, and the core never sees it. The order is therefore the same
+//! with and without labels, and a node that lacks one still delivers the message.
 
 use roundelay_core::{Name, NodeId, id::MessageId, multicast::Delivery};
 

@@ -128,9 +128,6 @@ pub use multicast::{Deliveries, Multicast};
 pub use node::Node;
 pub use readiness::NotReady;
 pub use roles::ResizeError;
-/// The former name of [`InstanceId`].
-#[doc(hidden)]
-pub use roundelay_core::InstanceId as Life;
 pub use roundelay_core::{
     InstanceId, Name, NodeId, Time, View, bootstrap::Trigger, change::JoinRefusal,
     detector::State as PeerState, gossip::MemberState, gossip::Stamp, gossip::Strategy,

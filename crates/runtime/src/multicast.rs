@@ -287,8 +287,7 @@ impl Deliveries {
     /// Returns the node on whose behalf the last item was sent, if it is a message from
     /// [`Multicast::on_behalf_of`].
     ///
-    /// Version 0.1.1 and earlier drop this name, so it is missing if this node got the message from
-    /// such a member. Do not let a replicated state depend on it.
+    /// The name can be missing, as in a log of version 0.1.1. Do not let a replicated state depend on it.
     pub fn origin(&self) -> Option<&Name> {
         self.facts.origin.as_ref()
     }

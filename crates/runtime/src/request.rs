@@ -56,7 +56,7 @@ pub(crate) enum Request {
     Holders { question: Box<holders::Question>, replies: mpsc::Sender<(NodeId, holders::Clients)> },
     /// Ends the `Job` or `Holders` request with this ticket.
     EndQuery(u64),
-    /// Takes, renews, releases, breaks or switches holds.
+    /// Takes, renews, releases or breaks holds.
     Hold { ticket: u64, command: Box<holds::Command>, reply: oneshot::Sender<holds::Answer> },
     /// Withdraws the `Hold` request with this ticket, whose caller has not read the answer.
     AbandonHold { ticket: u64, answer: oneshot::Receiver<holds::Answer> },

@@ -22,7 +22,7 @@ pub use roundelay_core::roles::{
 };
 
 use crate::{error::ForgetError, node::Node, request::Request};
-use roundelay_core::{Name, NodeId, fitness::Unfitness, roles::Command, rules, view::MEMBERS_MAX};
+use roundelay_core::{NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX};
 use std::{sync::Arc, time::Duration};
 
 /// How long a caller waits for the new size. The core gives up a little earlier.
@@ -44,9 +44,6 @@ pub enum ResizeError {
     /// The group is not [open](crate::Group::open).
     #[error("this group has a fixed list of members, so its size cannot change")]
     Closed,
-    /// This member runs a version without roles.
-    #[error("{0} runs an earlier version that cannot store the size; upgrade it first")]
-    OldMember(Name),
     /// This node does not reach a majority of the members.
     #[error("no majority of the group is reachable; try again when it is")]
     NoQuorum,
@@ -92,7 +89,7 @@ impl Node {
     }
 
     /// Returns the newest plan that this node has heard of. On an observer, it may be out of date. A group that is not
-    /// [open](crate::Group::open) has none, nor has one whose members all run an earlier version.
+    /// [open](crate::Group::open) has none.
     pub fn plan(&self) -> Option<Arc<Plan>> {
         self.shared().plan.borrow().clone()
     }
@@ -175,14 +172,9 @@ impl Node {
     async fn check_resizable(&self) -> Result<(), ResizeError> {
         let status = self.inspect(|core| Some(core.brief_status())).await;
         let status = status.ok_or(ResizeError::Stopped)?;
-        let view = self.view().ok_or(ResizeError::Outside)?;
+        self.view().ok_or(ResizeError::Outside)?;
         if self.plan().is_none() {
             return Err(ResizeError::Closed);
-        }
-
-        let old = view.members.iter().find(|member| rules::known_to(member.life) < rules::ROLES);
-        if let Some(member) = old {
-            return Err(ResizeError::OldMember(member.name.clone()));
         }
 
         // Without a majority, the size in the plan of this node may be out of date.

@@ -30,8 +30,7 @@ pub struct Rumor {
 }
 
 impl Rumor {
-    /// Returns the time of publication, and further facts. They are empty if version 0.1.1 or earlier has published or
-    /// passed on the rumor.
+    /// Returns the time of publication, and further facts.
     pub fn stamp(&self) -> Stamp {
         self.topic.stamp().copied().unwrap_or_default()
     }

@@ -30,13 +30,9 @@ use crate::{
     file::{self, Staged},
     sync,
 };
-use envelope::{Envelope, Unreadable};
+use envelope::{Envelope, FORMAT, Unreadable};
 use holds::{Index, RowChanges, Saves};
-use roundelay_core::{
-    Name, View,
-    holds::{Saved, forbids_downgrade},
-    view::Record,
-};
+use roundelay_core::{Name, View, holds::Saved, view::Record};
 use std::{
     fs::{self, File, TryLockError},
     io,
@@ -205,28 +201,12 @@ impl Drop for DirLock {
     }
 }
 
-/// The parts of the file that decide on the format of the envelope.
+/// The parts of the file that decide which holds count.
 #[derive(Debug)]
 struct Content {
-    record: Option<Record>,
+    /// The installed view of the record.
+    view: Option<View>,
     holds: Index,
-}
-
-impl Content {
-    fn forbids_downgrade(&self) -> bool {
-        let Index { view, ids } = &self.holds;
-        self.record
-            .as_ref()
-            .is_some_and(|record| forbids_downgrade(record, *view, ids.len() as u64))
-    }
-
-    fn view(&self) -> Option<&View> {
-        self.record.as_ref().map(|record| &record.installed.view)
-    }
-
-    fn envelope(&self, node: &Name) -> Envelope {
-        Envelope::new(node, self.record.as_ref()).forbidding_downgrade(self.forbids_downgrade())
-    }
 }
 
 impl Storage {
@@ -250,6 +230,17 @@ impl Storage {
         Ok(storage)
     }
 
+    /// Gives the record the current format, so that earlier versions refuse the whole directory. A node calls this before
+    /// it writes any other file, because it may never save a record.
+    pub(crate) fn raise_format(&self) -> Result<()> {
+        if self.envelope()?.format == FORMAT {
+            return Ok(());
+        }
+
+        let envelope = Envelope::new(&self.node, self.load()?.as_ref());
+        self.write(Some(&envelope), &RowChanges::default())
+    }
+
     pub(crate) fn load(&self) -> Result<Option<Record>> {
         self.envelope()?.record().map_err(|error| self.unreadable(error))
     }
@@ -264,33 +255,25 @@ impl Storage {
     pub(crate) fn save(&self, record: &Record) -> Result<()> {
         self.with_content(|content| {
             // The holds of an earlier view must not return if another group reaches the same number.
-            let is_same_view = content.view() == Some(&record.installed.view);
+            let is_same_view = content.view.as_ref() == Some(&record.installed.view);
             let rows = if is_same_view { RowChanges::default() } else { content.holds.clear() };
 
-            content.record = Some(record.clone());
-            self.write(Some(&content.envelope(&self.node)), &rows)
+            content.view = Some(record.installed.view.clone());
+            self.write(Some(&Envelope::new(&self.node, Some(record))), &rows)
         })
     }
 
-    /// Changes the holds, and syncs them to disk. The same transaction changes the format of the envelope if necessary.
+    /// Changes the holds, and syncs them to disk.
     pub(crate) fn save_holds(&self, saves: &Saves) -> Result<()> {
         self.with_content(|content| {
             // The record of a later view has overtaken these saves, and has all holds that count.
-            if content.view().is_some_and(|view| view.number > saves.view) {
+            if content.view.as_ref().is_some_and(|view| view.number > saves.view) {
                 return Ok(());
             }
 
-            let was_forbidden = content.forbids_downgrade();
             let rows = content.holds.apply(saves);
-
-            let has_new_format = content.forbids_downgrade() != was_forbidden;
-            let envelope = has_new_format.then(|| content.envelope(&self.node));
-            let has_copies = content.view().is_some_and(|view| view.len() > 1);
-            self.commit(
-                envelope.as_ref(),
-                &rows,
-                if has_copies { Phases::One } else { Phases::Two },
-            )
+            let has_copies = content.view.as_ref().is_some_and(|view| view.len() > 1);
+            self.commit(None, &rows, if has_copies { Phases::One } else { Phases::Two })
         })
     }
 
@@ -311,7 +294,10 @@ impl Storage {
         let mut cached = sync::lock(&self.content);
         let mut content = match cached.take() {
             Some(content) => content,
-            None => Content { record: self.load()?, holds: Index::of(&self.load_holds()?) },
+            None => Content {
+                view: self.load()?.map(|record| record.installed.view),
+                holds: Index::of(&self.load_holds()?),
+            },
         };
 
         // After an error, the content may differ from the file, and is dropped.

@@ -198,8 +198,6 @@ impl Node {
 
     /// Waits until this node has the values that the other members have now, and until they have its own, with a
     /// majority of them on disk. It waits for as long as this node is no member, or keeps no values.
-    ///
-    /// If a member runs a version without [exchanges](roundelay_core::rules::EXCHANGES), this returns at once.
     pub async fn exchange_values(&self) {
         let shared = self.shared();
         let ticket = shared.ticket();

@@ -457,9 +457,7 @@ impl Acquirer {
             LockError::NotStarted => return unavailable("the agent is not in a group yet"),
             LockError::NotAvailable if !self.group.has(Need::Vote) => return self.cannot_know(),
             LockError::NotAvailable => Code::DeadlineExceeded,
-            LockError::OtherKind { .. } | LockError::OldMember { .. } | LockError::NoLock => {
-                Code::FailedPrecondition
-            }
+            LockError::OtherKind { .. } | LockError::NoLock => Code::FailedPrecondition,
             LockError::NoSuchPermits | LockError::BadName(_) => Code::InvalidArgument,
             LockError::TooMany | LockError::FencesUsedUp => Code::ResourceExhausted,
             LockError::Leaving | LockError::Stopped => Code::Unavailable,

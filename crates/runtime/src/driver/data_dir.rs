@@ -101,6 +101,7 @@ impl DataDir {
         let storage = Arc::new(Storage::open(dir, &plan.name)?);
         let record = storage.load()?;
         let saved_holds = storage.load_holds()?;
+        storage.raise_format()?;
 
         let (journal, log) = if plan.options.durable {
             let (journal, log) = Journal::open(dir, &plan.name, &storage, record.as_ref())?;

@@ -412,7 +412,7 @@ impl Executor {
             }
             stack::Event::Lock(event) => self.application.on_lock(event),
             stack::Event::Scheduler(event) => self.on_jobs(event),
-            stack::Event::Jobs(_) => unreachable!("a current stack runs the scheduler instead"),
+            stack::Event::Unused => unreachable!("no stack emits this event"),
             stack::Event::Holds(event) => self.on_holds(event),
             stack::Event::Holders(member, clients) => {
                 self.application.replies().on_holders(member, clients);
@@ -516,13 +516,6 @@ impl Executor {
                 self.application.replies().on_hold_answer(ticket, answer);
             }
             holds::Event::Save(save) => self.data_dir.save_holds(*save),
-            holds::Event::JoinerWaits(name) => {
-                let warning = format!(
-                    "{name} runs an earlier version without holds, and can join when all holds have ended; running \
-                     commands return their holds by themselves, but detached holds have to be released"
-                );
-                self.application.emit(&Event::Link(warning));
-            }
             _ => unreachable!("the core has the same version, so all its events are listed"),
         }
     }
@@ -615,7 +608,7 @@ impl Executor {
         let application = &mut self.application;
         match event {
             gossip::Event::Heard(rumor) => {
-                // Subscribers and earlier versions take each message of a block alone, so all count towards the batch.
+                // Subscribers take each message of a block alone, so all count towards the batch.
                 self.inputs += rumor.topic.messages() as usize - 1;
                 application.on_rumor(rumor);
             }

@@ -23,7 +23,6 @@ use peer::{IncomingLink, Peer};
 use roundelay_core::{
     InstanceId, Name, NodeId,
     link::{Lane, Subject},
-    rules,
     stack::Message,
 };
 use std::{collections::BTreeMap, sync::Arc, task::Poll, time::Duration};
@@ -200,31 +199,8 @@ impl Links {
         self.forget_if_gone(id);
     }
 
-    /// Sends a message to all of `to` that have a link. Earlier versions get the messages of a block one by one.
-    pub(super) fn send(&mut self, to: &[NodeId], message: &Message, labels: &Labels) {
-        if message.count() == 1 {
-            return self.send_unchanged(to, message, labels);
-        }
-
-        let (mut earlier, current): (Vec<NodeId>, Vec<_>) = to.iter().partition(|id| {
-            outgoing(&mut self.peers, **id)
-                .is_some_and(|link| rules::known_to(link.instance()) < rules::BLOCKS)
-        });
-        self.send_unchanged(&current, message, labels);
-
-        if let Some(subject) = Subject::of(message) {
-            let admits = |link: &mut OutgoingLink| link.outbox().admits(Lane::of(message), subject);
-            earlier.retain(|id| outgoing(&mut self.peers, *id).is_some_and(admits));
-        }
-        if !earlier.is_empty() {
-            for single in message.without_blocks() {
-                self.send_unchanged(&earlier, &single, labels);
-            }
-        }
-    }
-
     /// Encodes a message once, and queues it for all of `to` that have a link.
-    fn send_unchanged(&mut self, to: &[NodeId], message: &Message, labels: &Labels) {
+    pub(super) fn send(&mut self, to: &[NodeId], message: &Message, labels: &Labels) {
         let labels = &labels.for_message(message);
         let mut lane = Lane::of(message);
         let mut subject = Subject::of(message);

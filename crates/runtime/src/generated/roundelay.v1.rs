@@ -207,6 +207,7 @@ pub struct Jobs {
 pub struct JobRecord {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
+    /// Only in stored records, and never written. Those of version 0.1.1 have no "attempts".
     #[prost(message, optional, tag = "2")]
     pub last: ::core::option::Option<JobRun>,
     #[prost(message, optional, tag = "3")]
@@ -214,14 +215,14 @@ pub struct JobRecord {
     /// Runs up to this number were forgotten on request.
     #[prost(uint64, tag = "4")]
     pub forgotten: u64,
-    /// The history, oldest first. It includes "last" and "success", which earlier versions read instead.
+    /// The history, oldest first.
     #[prost(message, repeated, tag = "5")]
     pub attempts: ::prost::alloc::vec::Vec<JobAttempt>,
     #[prost(message, optional, tag = "6")]
     pub pause: ::core::option::Option<JobPause>,
     #[prost(message, optional, tag = "7")]
     pub announcement: ::core::option::Option<JobAnnouncement>,
-    /// Version 0.1.2 ignores the following fields. They are void in a record with a larger "forgotten".
+    /// The following fields are void in a record with a larger "forgotten".
     #[prost(message, repeated, tag = "8")]
     pub definitions: ::prost::alloc::vec::Vec<JobDefinition>,
     #[prost(message, repeated, tag = "9")]
@@ -275,7 +276,7 @@ pub struct JobAttempt {
     pub is_broken: bool,
     #[prost(string, tag = "6")]
     pub leftover: ::prost::alloc::string::String,
-    /// How long a run out of turn has waited for its lock. Version 0.1.3 drops it.
+    /// How long a run out of turn has waited for its lock.
     #[prost(uint64, tag = "7")]
     pub waited_ms: u64,
 }
@@ -429,9 +430,6 @@ pub struct Plan {
     pub size: u32,
     #[prost(message, repeated, tag = "5")]
     pub voters: ::prost::alloc::vec::Vec<Voter>,
-    /// For how many views the size has only been remembered, because proposers of an earlier version dropped it.
-    #[prost(uint64, tag = "6")]
-    pub size_age: u64,
     /// The former members whose places are empty, the latest first.
     #[prost(message, repeated, tag = "7")]
     pub absent: ::prost::alloc::vec::Vec<Voter>,
@@ -594,7 +592,7 @@ pub struct Version {
     #[prost(fixed64, tag = "2")]
     pub writer: u64,
 }
-/// Facts about a rumor that are not part of its payload. Older versions drop them.
+/// Facts about a rumor that are not part of its payload.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Stamped {
     /// The time of publication, in milliseconds since 1970.
@@ -664,7 +662,7 @@ pub struct HoldChanges {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldChange {
-    #[prost(oneof = "hold_change::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "hold_change::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<hold_change::Kind>,
 }
 /// Nested message and enum types in `HoldChange`.
@@ -682,9 +680,6 @@ pub mod hold_change {
         /// The id of a hold that all members have closed.
         #[prost(fixed64, tag = "4")]
         End(u64),
-        /// How often holds were turned off or on. They are off while the number is odd.
-        #[prost(uint64, tag = "5")]
-        Switches(u64),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1043,9 +1038,6 @@ pub struct Stamp {
     /// Whether the sender needs an immediate answer.
     #[prost(bool, tag = "3")]
     pub answer: bool,
-    /// Whether the sender supports permits. Always true.
-    #[prost(bool, tag = "4")]
-    pub shares: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Order {
@@ -1086,7 +1078,7 @@ pub mod order {
         Block(super::DataBlock),
     }
 }
-/// Facts about an ordered message that are not part of its payload. Older versions drop them.
+/// Facts about an ordered message that are not part of its payload.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Label {
     /// The first four fields identify the message, as in a Delivery.
@@ -1146,7 +1138,7 @@ pub struct Clock {
     pub after: u64,
     #[prost(uint64, repeated, tag = "3")]
     pub received: ::prost::alloc::vec::Vec<u64>,
-    /// Whether the sender supports Data.collects.
+    /// Whether the sender accepts a collector (Data.collects). A member with a durable log does not.
     #[prost(bool, tag = "4")]
     pub heeds: bool,
 }
@@ -1364,9 +1356,6 @@ pub struct Join {
     /// The members that the joiner can reach.
     #[prost(fixed64, repeated, tag = "4")]
     pub hears: ::prost::alloc::vec::Vec<u64>,
-    /// Whether the joiner supports permits. Always true.
-    #[prost(bool, tag = "5")]
-    pub shares: bool,
 }
 /// A joiner and a member that cannot reach each other.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1391,7 +1380,7 @@ pub struct Value {
     /// Set in the first view after a recovery without quorum.
     #[prost(message, optional, tag = "5")]
     pub lineage: ::core::option::Option<Lineage>,
-    /// Additions of later versions, encoded. Nodes that do not understand them pass them on.
+    /// Further parts of the value, such as its holds, in their stored form.
     #[prost(bytes = "bytes", tag = "6")]
     pub later: ::prost::bytes::Bytes,
 }
@@ -1582,9 +1571,6 @@ pub struct KeptHolds {
     /// The view in which the holds were saved.
     #[prost(uint64, tag = "1")]
     pub view: u64,
-    /// How often holds were turned off or on.
-    #[prost(uint64, tag = "2")]
-    pub switches: u64,
     /// The number of further rows.
     #[prost(uint64, tag = "3")]
     pub count: u64,
@@ -1743,9 +1729,6 @@ pub struct NetworkMember {
 pub struct Table {
     #[prost(fixed64, tag = "1")]
     pub hash: u64,
-    /// No longer used. Always false.
-    #[prost(bool, tag = "2")]
-    pub whole: bool,
     /// A hash of all rumors that the sender has, if rumors are compared, too.
     #[prost(fixed64, optional, tag = "3")]
     pub rumors: ::core::option::Option<u64>,
@@ -1774,9 +1757,6 @@ pub struct Neighbor {
     pub hash: u64,
     #[prost(bool, tag = "2")]
     pub answer: bool,
-    /// Whether the sender can compare rumors by ranges. Always true.
-    #[prost(bool, tag = "3")]
-    pub by_parts: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Origin {
@@ -1816,7 +1796,7 @@ pub mod rumor {
         Block(super::Block),
     }
 }
-/// Several messages, whose numbers and ids follow those of the first. Only for nodes with rules 9 or later.
+/// Several messages, whose numbers and ids follow those of the first.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Block {
     /// The end of each message in the payload: two bytes, big-endian.
@@ -1864,9 +1844,6 @@ pub struct Have {
 pub struct Ranges {
     #[prost(message, repeated, tag = "1")]
     pub ranges: ::prost::alloc::vec::Vec<Range>,
-    /// Whether a message may contain several rumors.
-    #[prost(bool, tag = "2")]
-    pub together: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Range {
@@ -1907,7 +1884,6 @@ impl Mode {
 #[repr(i32)]
 pub enum JoinRefusal {
     Unknown = 0,
-    NameTaken = 1,
     Full = 2,
 }
 impl JoinRefusal {
@@ -1918,7 +1894,6 @@ impl JoinRefusal {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unknown => "JOIN_REFUSAL_UNKNOWN",
-            Self::NameTaken => "NAME_TAKEN",
             Self::Full => "FULL",
         }
     }
@@ -1926,7 +1901,6 @@ impl JoinRefusal {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "JOIN_REFUSAL_UNKNOWN" => Some(Self::Unknown),
-            "NAME_TAKEN" => Some(Self::NameTaken),
             "FULL" => Some(Self::Full),
             _ => None,
         }

@@ -22,12 +22,6 @@ pub enum HoldError {
         "this node is not a member of a group now; try again when it has joined, or through another member"
     )]
     Outside,
-    /// This member, or this node that asks to join, runs a version without holds.
-    #[error("{0} runs an earlier version that cannot store holds; upgrade it first")]
-    OldMember(Name),
-    /// Holds are [turned off](crate::Node::switch_holds).
-    #[error("holds are turned off in this group; turn them on first")]
-    Off,
     /// A member is lost, and the group finishes a slow transfer before it removes that member.
     #[error("a member is lost, and the group first finishes a slow transfer; try again afterwards")]
     Stalled,
@@ -57,9 +51,6 @@ pub enum HoldError {
     /// The hold belongs to a running process on this machine.
     #[error("the lock belongs to a running process on {0}; stop that process, or break the lock")]
     Running(Name),
-    /// This lock has a detached hold, which cannot become an ordinary lock.
-    #[error("the lock {0} is detached; release it first, or wait until it expires")]
-    Detached(LockName),
     /// The hold was [broken](crate::Node::break_lock). The note says who did that.
     #[error("the lock was broken by {0}; stop the work that depends on it")]
     Broken(Note),
@@ -83,8 +74,6 @@ impl HoldError {
         match refusal {
             Refusal::IdInUse => Self::IdInUse,
             Refusal::Outside => Self::Outside,
-            Refusal::OldMember(name) => Self::OldMember(name),
-            Refusal::Off => Self::Off,
             Refusal::Stalled => Self::Stalled,
             Refusal::NoDisk(name) => Self::NoDisk(name),
             Refusal::TooMany => Self::TooMany,
@@ -93,7 +82,6 @@ impl HoldError {
             Refusal::Unknown => Self::Unknown,
             Refusal::OtherLock(lock) => Self::OtherLock(lock),
             Refusal::Running(machine) => Self::Running(machine),
-            Refusal::Detached(lock) => Self::Detached(lock),
             _ => unreachable!("the core has the same version, so all its refusals are listed"),
         }
     }

@@ -17,7 +17,7 @@ type Rows = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
 const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node");
 const KEY: &str = "view";
-/// This table exists only while it has rows. Earlier versions ignore it.
+/// This table exists only while it has rows.
 const HOLDS: Rows = TableDefinition::new("holds");
 /// This table has a file of its own.
 const VALUES: Rows = TableDefinition::new("values");

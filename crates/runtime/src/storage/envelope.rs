@@ -4,21 +4,17 @@
 use super::checksum::{seal, unseal};
 use crate::wire::{self, WireError, v1};
 use prost::Message as _;
-use roundelay_core::{Name, change::depends_on_witness, view::Record};
+use roundelay_core::{Name, view::Record};
 
-/// The version of the format. Optional fields need no new version, because they are skipped. Version 2 has
-/// permits, which must not be skipped: the node would ignore them when it decides on the next view (H8).
-const FORMAT: u32 = 2;
-/// The version while the directory has holds. It keeps earlier programs out, which would ignore them (L12).
-const FORMAT_WITH_HOLDS: u32 = 3;
-/// The version while the record depends on a witness. Earlier programs would apply the tie rule, and split the group (W6).
-const FORMAT_WITH_WITNESS: u32 = 4;
+/// The version of the format. A program refuses a higher one, and reads all lower ones. Optional fields need no new
+/// version, unless it is unsafe to skip them.
+pub(super) const FORMAT: u32 = 5;
 
 /// A record, and the node that it belongs to.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Envelope {
     pub(super) node: Name,
-    format: u32,
+    pub(super) format: u32,
     program: String,
     record: Option<v1::Record>,
 }
@@ -51,15 +47,7 @@ impl From<prost::DecodeError> for Unreadable {
 impl Envelope {
     pub(super) fn new(node: &Name, record: Option<&Record>) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
-        let format =
-            if record.is_some_and(depends_on_witness) { FORMAT_WITH_WITNESS } else { FORMAT };
-        Self { node: node.clone(), format, program, record: record.map(wire::from_record) }
-    }
-
-    /// Chooses whether programs without holds refuse this envelope.
-    pub(super) fn forbidding_downgrade(self, forbids: bool) -> Self {
-        let least = if forbids { FORMAT_WITH_HOLDS } else { FORMAT };
-        Self { format: self.format.max(least), ..self }
+        Self { node: node.clone(), format: FORMAT, program, record: record.map(wire::from_record) }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -74,7 +62,7 @@ impl Envelope {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
         let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
-        if format > FORMAT_WITH_WITNESS {
+        if format > FORMAT {
             return Err(Unreadable::Newer { program });
         }
 

@@ -23,7 +23,6 @@ pub(crate) struct Saves {
     /// The number of the last save.
     pub(crate) number: u64,
     pub(super) view: u64,
-    switches: u64,
     /// The last state of each hold that has changed. `None` if it has ended.
     changes: BTreeMap<HoldId, Option<Hold>>,
 }
@@ -54,7 +53,6 @@ impl Saves {
 
         self.number = save.number;
         self.view = save.view;
-        self.switches = save.switches;
         self.changes.extend(save.holds.into_iter().map(|hold| (hold.id, Some(hold))));
         self.changes.extend(save.ended.into_iter().map(|id| (id, None)));
     }
@@ -88,7 +86,7 @@ impl Index {
         }
 
         let count = self.ids.len() as u64;
-        let head = v1::KeptHolds { view: saves.view, switches: saves.switches, count };
+        let head = v1::KeptHolds { view: saves.view, count };
         rows.written.push((HEAD.to_vec(), seal(&head)));
         rows
     }
@@ -96,24 +94,22 @@ impl Index {
 
 /// Reads all rows, which are in the order of their keys.
 pub(super) fn decode(rows: &[Row]) -> Result<Saved, Unreadable> {
-    let mut saved = Saved::default();
-    let Some(((key, head), rows)) = rows.split_first() else { return Ok(saved) };
+    let Some(((key, head), rows)) = rows.split_first() else { return Ok(Saved::default()) };
 
     let head: v1::KeptHolds = decode_row(head)?;
     if key != HEAD || head.count != rows.len() as u64 {
         return Err(Unreadable::MissingHolds);
     }
 
-    saved.view = head.view;
-    saved.switches = head.switches;
+    let mut holds = BTreeMap::new();
     for (key, value) in rows {
         let row: v1::KeptHold = decode_row(value)?;
         let hold = Hold::decode(&row.hold).filter(|hold| key_of(hold.id) == *key);
         let hold = hold.ok_or(Unreadable::Hold)?;
-        saved.holds.insert(hold.id, hold);
+        holds.insert(hold.id, hold);
     }
 
-    Ok(saved)
+    Ok(Saved::new(head.view, holds))
 }
 
 fn decode_row<T: Message + Default>(value: &[u8]) -> Result<T, Unreadable> {

@@ -1,8 +1,8 @@
 //! Keeps the records of jobs in the data directory (J14).
 //!
 //! A thread appends the changed records to a journal, with one `fdatasync` for all that have arrived meanwhile. Some
-//! seconds later, and at the end, it writes a snapshot of all records and empties the journal. Earlier versions read only the
-//! snapshot. Records merge in any order, so a crash between those two steps does no harm.
+//! seconds later, and at the end, it writes a snapshot of all records and empties the journal. Records merge in any order,
+//! so a crash between those two steps does no harm.
 
 use super::{
     Result,
@@ -174,7 +174,7 @@ impl Writer {
         let jobs = &self.last.jobs;
         let path = self.dir.join(JOURNAL);
 
-        // Earlier versions reject a larger snapshot. The journal then has all records, before any leaves the snapshot.
+        // A larger snapshot would not be readable. The journal then has all records, before any leaves the snapshot.
         let fits = jobs.len() <= JOBS_MAX;
         if !fits {
             file::replace(&path, &journal_entries(jobs)).map_err(failed("write", &path))?;

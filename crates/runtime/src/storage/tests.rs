@@ -243,7 +243,7 @@ fn newer_record_names_its_version() {
     assert_eq!(read(kept()), Ok(None));
 
     let newer = Err(Unreadable::Newer { program: "9.9.9".into() });
-    assert_eq!(read(v1::Kept { format: 5, node: String::new(), ..kept() }), newer);
+    assert_eq!(read(v1::Kept { format: FORMAT + 1, node: String::new(), ..kept() }), newer);
 
     // An unknown mode.
     let mut record = crate::wire::from_record(&records(1)[0]);
@@ -327,7 +327,7 @@ fn storage_errors_name_a_remedy() {
     write(b"????");
     assert!(open().unwrap_err().to_string().contains("the checksum of its record is wrong"));
 
-    write(&seal(&v1::Kept { format: 5, ..kept() }));
+    write(&seal(&v1::Kept { format: FORMAT + 1, ..kept() }));
     let newer = open().unwrap_err().to_string();
     assert!(newer.contains("was written by version 9.9.9, and this version"), "{newer}");
 

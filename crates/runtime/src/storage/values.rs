@@ -32,7 +32,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// Names the data in log lines.
 const CONTENT: &str = "the retained values";
-/// The file exists once a topic has had a value. Earlier versions ignore it.
+/// The file exists once a topic has had a value.
 pub(super) const FILE: &str = "values.redb";
 
 /// The file of a running node. Dropping it waits until the last change is written.

@@ -240,8 +240,8 @@ fn to_lock(message: v1::Lock) -> IfKnown<tokenring::Message> {
         Body::Returned(v1::Returned { lock, fence, slots }) => {
             Core::Returned { lock: to_lock_name(&lock)?, fence, slots: to_slots(&slots)? }
         }
-        Body::Stamp(v1::Stamp { stamp, echo, answer, shares }) => {
-            Core::Stamp { stamp, echo, answer, shares }
+        Body::Stamp(v1::Stamp { stamp, echo, answer }) => {
+            Core::Stamp { stamp, echo, answer, shares: true }
         }
     };
 
@@ -341,8 +341,8 @@ fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Me
 
     let Some(body) = message.body else { return Ok(None) };
     Ok(Some(match body {
-        Body::Neighbor(v1::Neighbor { hash, answer, by_parts }) => {
-            Core::Neighbor { hash, answer, by_parts }
+        Body::Neighbor(v1::Neighbor { hash, answer }) => {
+            Core::Neighbor { hash, answer, by_parts: true }
         }
         Body::Rumor(rumor) => return Ok(to_rumor(rumor, cache)?.map(Core::Rumor)),
         Body::Prune(_) => Core::Prune,
@@ -354,15 +354,15 @@ fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Me
         Body::Digest(v1::Digest { have, answer }) => {
             Core::Digest { have: have.into_iter().map(to_have).collect::<Checked<_>>()?, answer }
         }
-        Body::Want(ranges) => Core::Want { together: ranges.together, ranges: to_ranges(ranges)? },
+        Body::Want(ranges) => Core::Want { ranges: to_ranges(ranges)?, together: true },
         Body::Forgotten(ranges) => Core::Forgotten(to_ranges(ranges)?),
         Body::Delegated(delegated) => return to_delegated(delegated, cache),
         Body::Members(members) => Core::Members {
             level: to_level(members.level)?,
             members: members.members.into_iter().map(to_network_member).collect::<Checked<_>>()?,
         },
-        Body::Table(v1::Table { hash, rumors, whole, watch_me }) => {
-            Core::Table { hash, rumors, whole, watch_me }
+        Body::Table(v1::Table { hash, rumors, watch_me }) => {
+            Core::Table { hash, rumors, whole: false, watch_me }
         }
         Body::Ping(ping) => {
             let (member, asker) = to_ping(&ping);

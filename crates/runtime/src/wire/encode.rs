@@ -95,7 +95,7 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
         Message::Bootstrap(message) => Kind::Founding(from_bootstrap(message)),
         Message::Change(message) => Kind::Change(from_change(message)),
         Message::Lock(message) => Kind::Lock(from_lock(message)),
-        Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(&message.clone().into())),
+        Message::Jobs(_) => unreachable!("only recordings have this message"),
         Message::Scheduler(message) => Kind::Jobs(jobs::from_jobs(message)),
         Message::Holders(message) => jobs::from_holders(message),
         Message::Holds(message) => Kind::Holds(holds::from_holds(message)),
@@ -209,9 +209,7 @@ fn from_lock(message: &tokenring::Message) -> v1::Lock {
         Core::Returned { ref lock, fence, ref slots } => {
             Body::Returned(v1::Returned { lock: lock.to_string(), fence, slots: from_slots(slots) })
         }
-        Core::Stamp { stamp, echo, answer, shares } => {
-            Body::Stamp(v1::Stamp { stamp, echo, answer, shares })
-        }
+        Core::Stamp { stamp, echo, answer, .. } => Body::Stamp(v1::Stamp { stamp, echo, answer }),
     };
 
     v1::Lock { view: message.view, body: Some(body) }
@@ -291,9 +289,7 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
     use v1::gossip::Body;
 
     let body = match *message {
-        Core::Neighbor { hash, answer, by_parts } => {
-            Body::Neighbor(v1::Neighbor { hash, answer, by_parts })
-        }
+        Core::Neighbor { hash, answer, .. } => Body::Neighbor(v1::Neighbor { hash, answer }),
         Core::Rumor(ref rumor) => Body::Rumor(from_rumor(rumor)),
         Core::Prune => Body::Prune(v1::Empty {}),
         Core::Graft => Body::Graft(v1::Empty {}),
@@ -304,8 +300,8 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
         Core::Digest { ref have, answer } => {
             Body::Digest(v1::Digest { have: have.iter().map(from_have).collect(), answer })
         }
-        Core::Want { ref ranges, together } => Body::Want(from_ranges(ranges, together)),
-        Core::Forgotten(ref ranges) => Body::Forgotten(from_ranges(ranges, false)),
+        Core::Want { ref ranges, .. } => Body::Want(from_ranges(ranges)),
+        Core::Forgotten(ref ranges) => Body::Forgotten(from_ranges(ranges)),
         Core::Rumors { origin, first, said: ref published } => {
             Body::Rumors(from_rumors(origin, first, published))
         }
@@ -316,8 +312,8 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
             level: level.into(),
             members: members.iter().map(from_network_member).collect(),
         }),
-        Core::Table { hash, rumors, whole, watch_me } => {
-            Body::Table(v1::Table { hash, whole, rumors, watch_me })
+        Core::Table { hash, rumors, watch_me, .. } => {
+            Body::Table(v1::Table { hash, rumors, watch_me })
         }
         Core::Ping { member, asker } => Body::Ping(from_ping(member, asker)),
         Core::Ack { member, asker } => Body::Ack(from_ping(member, asker)),
@@ -439,12 +435,12 @@ fn from_rumors(origin: gossip::Origin, first: u64, rumors: &[(u32, Topic, Bytes)
     }
 }
 
-fn from_ranges(ranges: &[gossip::Range], together: bool) -> v1::Ranges {
+fn from_ranges(ranges: &[gossip::Range]) -> v1::Ranges {
     let ranges = ranges.iter().map(|range| v1::Range {
         origin: Some(from_origin(range.origin)),
         first: range.first,
         last: range.last,
     });
 
-    v1::Ranges { ranges: ranges.collect(), together }
+    v1::Ranges { ranges: ranges.collect() }
 }

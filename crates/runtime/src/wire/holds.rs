@@ -91,7 +91,7 @@ fn from_change(change: &Change) -> v1::HoldChange {
         }
         Change::Close(id) => Kind::Close(id.0),
         Change::End(id) => Kind::End(id.0),
-        Change::Switch(switches) => Kind::Switches(*switches),
+        Change::Switch(_) => unreachable!("only recordings have this change"),
         _ => unreachable!("the core has the same version, so all its changes are listed"),
     };
 
@@ -109,7 +109,6 @@ fn to_change(change: v1::HoldChange) -> IfKnown<Change> {
         }
         Kind::Close(id) => Change::Close(HoldId(id)),
         Kind::End(id) => Change::End(HoldId(id)),
-        Kind::Switches(switches) => Change::Switch(switches),
     }))
 }
 

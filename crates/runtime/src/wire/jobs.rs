@@ -36,8 +36,8 @@ pub(crate) fn to_jobs(jobs: v1::Jobs) -> Checked<Message> {
 fn from_job(job: &Job) -> v1::JobRecord {
     v1::JobRecord {
         lock: job.name.to_string(),
-        last: job.last().map(|last| from_run(&last.run)),
-        success: job.success().map(|success| from_run(&success.run)),
+        last: None,
+        success: None,
         forgotten: job.forgotten,
         attempts: job.attempts.iter().map(from_attempt).collect(),
         pause: job.pause.as_ref().map(from_pause),

@@ -59,7 +59,6 @@ fn from_plan(plan: &Plan) -> v1::Plan {
         view: plan.view,
         size: plan.size.map_or(0, |size| size as u32),
         voters: plan.voters.iter().map(from_voter).collect(),
-        size_age: plan.size_age,
         absent: plan.absent.members.iter().map(from_voter).collect(),
         has_witness: plan.absent.has_witness,
     }
@@ -78,7 +77,6 @@ fn to_plan(plan: &v1::Plan) -> Checked<Plan> {
     check(ids.len() == listed, "list of members")?;
 
     let mut decoded = Plan::new(plan.group_id, plan.origin, plan.view, size, voters);
-    decoded.size_age = plan.size_age;
     decoded.absent = Absent::new(absent, plan.has_witness);
     Ok(decoded)
 }

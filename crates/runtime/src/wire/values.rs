@@ -16,7 +16,6 @@ use std::sync::Arc;
 pub(super) fn from_values(message: &Message) -> v1::Values {
     let (request, body) = match *message {
         Message::Summary { summary, answer } => (0, Body::Summary(from_summary(summary, answer))),
-        // Earlier versions take this for an ordinary summary.
         Message::Stale { summary, answer } => {
             (0, Body::Summary(v1::ValueSummary { is_stale: true, ..from_summary(summary, answer) }))
         }
@@ -121,7 +120,7 @@ pub(super) fn from_stamp(topic: &Topic) -> Option<v1::Stamped> {
     })
 }
 
-/// A rumor of an earlier version gets an empty stamp, so that it has an age from here on.
+/// A rumor without a stamp gets an empty one, so that it has an age from here on.
 pub(super) fn to_stamp(encoded: Option<v1::Stamped>) -> Checked<Stamp> {
     let v1::Stamped { time_ms, age_ms, id, version, is_removal } = encoded.unwrap_or_default();
 

@@ -26,7 +26,7 @@ async fn stop(node: Node) {
 fn started_with(recording: &Path) -> Option<Record> {
     let bytes = fs::read(recording).unwrap();
     let (_, at) = recording::header(&bytes).unwrap().unwrap();
-    let (entry, _) = recording::entry(&bytes[at..], true).unwrap().unwrap();
+    let (entry, _) = recording::read_entry(&bytes[at..], true).unwrap().unwrap();
 
     match entry.input {
         Input::Start(saved) => saved.map(|saved| saved.record),

@@ -181,30 +181,22 @@ async fn abandoned_take_leaves_no_hold() {
 }
 
 #[tokio::test]
-async fn hold_returns_to_a_guard_when_holds_are_off() {
+async fn hold_returns_to_a_guard() {
     let (_home, [p1, p2, p3]) = group().await;
-    let detached = detach(&p1, "other").await;
-    assert_eq!(p3.switch_holds(false).await, Err(HoldError::Detached(detached.lock.clone())));
-    soon("released", p1.unlock("other", detached.id)).await.unwrap();
-
     let hold = hold_as(&p1, LOCK, Access::Exclusive, HOUR).await;
-    let waiter = tokio::spawn(p3.lock(LOCK));
-    assert_eq!(soon("off", p3.switch_holds(false)).await, Ok(1));
-    assert_eq!(p2.holds_status().await.obstacle, Some(HoldError::Off));
 
-    let other_lock = soon("the answer", p2.return_hold(detached.lock, hold.id)).await;
-    assert_eq!(other_lock.unwrap_err(), HoldError::Unknown);
+    let other_lock = p2.return_hold(LockName::new("other").unwrap(), hold.id);
+    assert_eq!(soon("the answer", other_lock).await.unwrap_err(), HoldError::Unknown);
+
     let guard =
         soon("the guard", is_send(p2.return_hold(hold.lock.clone(), hold.id))).await.unwrap();
+    let waiter = tokio::spawn(p3.lock(LOCK));
     soon("ended", p2.end_hold(LOCK, hold.id)).await.unwrap();
-    assert_eq!(soon("off", p3.switch_holds(false)).await, Ok(0));
-    assert_eq!(guard.hold(p2.hold_terms(HOUR)).await, Err(HoldError::Off));
+    assert_eq!(p3.holds_status().await.count, 0);
     assert!(guard.is_valid() && guard.fence() > hold.fence && !waiter.is_finished());
 
     drop(guard);
     drop(soon("the waiter", waiter).await.unwrap().unwrap());
-    soon("on", is_send(p1.switch_holds(true))).await.unwrap();
-    detach(&p2, LOCK).await;
     all_leave([p1, p2, p3]).await;
 }
 

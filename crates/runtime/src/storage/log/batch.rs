@@ -29,7 +29,7 @@ impl Batch {
         self.push_labeled(entry, &[]);
     }
 
-    /// Adds an entry with the labels of its message. Earlier versions skip them like padding.
+    /// Adds an entry with the labels of its message.
     pub(crate) fn push_labeled(&mut self, entry: &LogEntry, labels: &[Label]) {
         if self.bytes.is_empty() {
             self.first = entry.number;

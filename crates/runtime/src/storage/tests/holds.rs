@@ -1,12 +1,7 @@
-//! The saved holds, and the format that keeps earlier versions away from them.
+//! The saved holds.
 
 use super::*;
-use crate::storage::checksum::unseal;
-use roundelay_core::{
-    holds::{Hold, HoldId, Save},
-    roles,
-    view::Ballot,
-};
+use roundelay_core::holds::{Hold, HoldId, Save};
 
 const VIEW: u64 = 5;
 
@@ -29,7 +24,7 @@ fn save(view: u64, added: &[u64], ended: &[u64]) -> Save {
     let ended: Vec<HoldId> = ended.iter().copied().map(HoldId).collect();
 
     // Outside the core, only decoding creates a save.
-    let fields = postcard::to_extend(&(1_u64, view, 2_u64, holds, ended), Vec::new()).unwrap();
+    let fields = postcard::to_extend(&(1_u64, view, 0_u64, holds, ended), Vec::new()).unwrap();
     postcard::from_bytes(&fields).unwrap()
 }
 
@@ -42,11 +37,6 @@ fn merged(all: impl IntoIterator<Item = Save>) -> Saves {
 }
 
 impl Storage {
-    fn format(&self) -> u32 {
-        let bytes = backend::read(&self.database, &self.path).unwrap().unwrap();
-        v1::Kept::decode(unseal(&bytes).unwrap()).unwrap().format
-    }
-
     fn hold_ids(&self) -> Vec<u64> {
         self.load_holds().unwrap().holds.keys().map(|id| id.0).collect()
     }
@@ -63,7 +53,7 @@ fn in_view() -> Storage {
 }
 
 #[test]
-fn crash_leaves_old_or_new_holds_with_their_format() {
+fn crash_leaves_old_or_new_holds() {
     let mut olds = 0;
     let mut news = 0;
 
@@ -95,7 +85,6 @@ fn crash_leaves_old_or_new_holds_with_their_format() {
         let storage = Storage::on(&disk, Power::Stable).unwrap();
         let read = storage.load_holds().unwrap();
         assert!(read == kept || read == wanted, "seed {seed}: neither old nor new");
-        assert_eq!(storage.format(), if read.holds.is_empty() { 2 } else { 3 }, "seed {seed}");
         assert_eq!(storage.load().unwrap(), Some(record_of(VIEW)));
 
         olds += u32::from(read != wanted);
@@ -107,42 +96,30 @@ fn crash_leaves_old_or_new_holds_with_their_format() {
 }
 
 #[test]
-fn format_is_raised_only_while_there_are_holds() {
+fn holds_and_record_do_not_replace_each_other() {
     let storage = in_view();
-    assert_eq!(storage.format(), 2);
-
     storage.change(VIEW, &[1, 2], &[]);
-    assert_eq!(storage.format(), 3);
 
     storage.save(&Record { ceiling: 9, ..record_of(VIEW) }).unwrap();
     storage.change(VIEW, &[], &[1]);
-    assert_eq!((storage.format(), storage.hold_ids()), (3, vec![2]));
 
-    storage.change(VIEW, &[], &[2]);
-    assert_eq!(storage.format(), 2);
+    assert_eq!(storage.hold_ids(), [2]);
     assert_eq!(storage.load().unwrap().unwrap().ceiling, 9);
 }
 
-/// Versions without witnesses read the formats up to 3, and could split the group with this record (W6).
 #[test]
-fn format_for_a_witness_stays_with_and_without_holds() {
-    // After the promise of an automatic node, the next view may have a witness.
-    let mut record = record_of(VIEW);
-    record.lives[0] = roles::automatic(record.lives[0], roles::Storage::DataDir);
-    record.promised = Some(Ballot { round: 1, by: 0 });
-
+fn raising_the_format_keeps_record_and_holds() {
     let storage = in_view();
-    storage.save(&record).unwrap();
-    assert_eq!(storage.format(), 4);
-
     storage.change(VIEW, &[1], &[]);
-    assert_eq!(storage.format(), 4);
 
-    storage.change(VIEW, &[], &[1]);
-    assert_eq!(storage.format(), 4);
+    let mut lower = storage.envelope().unwrap();
+    lower.format = FORMAT - 1;
+    storage.write(Some(&lower), &RowChanges::default()).unwrap();
+    storage.raise_format().unwrap();
 
-    storage.save(&record_of(VIEW + 1)).unwrap();
-    assert_eq!(storage.format(), 2);
+    assert_eq!(storage.envelope().unwrap().format, FORMAT);
+    assert_eq!(storage.load().unwrap(), Some(record_of(VIEW)));
+    assert_eq!(storage.hold_ids(), [1]);
 }
 
 #[test]
@@ -151,7 +128,7 @@ fn holds_end_with_their_view() {
     storage.change(VIEW, &[1], &[]);
 
     storage.save(&record_of(VIEW + 1)).unwrap();
-    assert_eq!((storage.format(), storage.load_holds().unwrap()), (2, Saved::default()));
+    assert_eq!(storage.load_holds().unwrap(), Saved::default());
 
     // The record has overtaken this save.
     storage.change(VIEW, &[2], &[]);
@@ -199,5 +176,5 @@ fn copy_that_is_set_aside_has_the_holds() {
 
     let aside = Storage::open(&storage.set_aside().unwrap(), &name("p1")).unwrap();
     assert_eq!(aside.load_holds().unwrap(), storage.load_holds().unwrap());
-    assert_eq!((aside.format(), aside.hold_ids()), (3, vec![1, 2]));
+    assert_eq!(aside.hold_ids(), [1, 2]);
 }

@@ -48,7 +48,6 @@ fn to_body(body: v1::change::Body) -> IfKnown<Core> {
         Body::Ask(_) => Core::Ask,
         Body::Join(join) => to_join(join)?,
         Body::JoinRefused(reason) => match v1::JoinRefusal::try_from(reason) {
-            Ok(v1::JoinRefusal::NameTaken) => Core::JoinRefused { reason: JoinRefusal::NameTaken },
             Ok(v1::JoinRefusal::Full) => Core::JoinRefused { reason: JoinRefusal::Full },
             Ok(v1::JoinRefusal::Unknown) | Err(_) => return Ok(None),
         },
@@ -84,7 +83,7 @@ fn to_join(join: v1::Join) -> Checked<Core> {
         life: to_instance(&join.life)?,
         next: join.next.as_deref().map(to_name).transpose()?,
         hears: join.hears.into_iter().map(NodeId::from_raw).collect(),
-        shares: join.shares,
+        shares: true,
     })
 }
 

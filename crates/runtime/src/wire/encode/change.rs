@@ -34,12 +34,11 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
         Core::Accepted { ballot } => Body::Accepted(from_ballot(*ballot)),
         Core::Decided { value } => Body::Decided(from_value(value)),
         Core::Ask => Body::Ask(v1::Empty {}),
-        Core::Join { name, life, next, hears, shares } => Body::Join(v1::Join {
+        Core::Join { name, life, next, hears, .. } => Body::Join(v1::Join {
             name: name.to_string(),
             life: from_instance(*life),
             next: next.as_ref().map(ToString::to_string),
             hears: hears.iter().map(|id| id.raw()).collect(),
-            shares: *shares,
         }),
         Core::JoinRefused { reason } => from_join_refusal(*reason),
         Core::Claim(claim) => Body::Claim(v1::Claim {
@@ -58,7 +57,7 @@ fn from_join_refusal(reason: JoinRefusal) -> v1::change::Body {
     use v1::change::Body;
 
     match reason {
-        JoinRefusal::NameTaken => Body::JoinRefused(v1::JoinRefusal::NameTaken.into()),
+        JoinRefusal::NameTaken => unreachable!("only recordings have this reason"),
         JoinRefusal::Full => Body::JoinRefused(v1::JoinRefusal::Full.into()),
         JoinRefusal::Unheard { of, by } => {
             Body::Unheard(v1::Unheard { of: of.raw(), by: by.raw() })

@@ -171,7 +171,7 @@ impl Random {
         let requester = self.position();
         let hops = self.number() as u16;
         let [number, fence, stamp, echo] = self.numbers();
-        let [answer, shares] = self.flags();
+        let answer = self.flag();
 
         match self.below(9) {
             0 => Body::Pass { number, lock, token: self.token() },
@@ -182,7 +182,7 @@ impl Random {
             5 => Body::Busy { lock, number },
             6 => Body::Recall { lock, fence },
             7 => Body::Returned { lock, fence, slots: self.ascending(0..=4, PERMITS_MAX) },
-            _ => Body::Stamp { stamp, echo, answer, shares },
+            _ => Body::Stamp { stamp, echo, answer, shares: true },
         }
     }
 
@@ -312,12 +312,12 @@ impl Random {
         let origin = self.origin();
         let [hash, sequence] = self.numbers();
         let level = self.byte();
-        let [answer, by_parts, together, whole] = self.flags();
+        let answer = self.flag();
         let [round, hops] = self.numbers().map(|number| number as u32);
         let inquiry = gossip::Inquiry { origin, sequence, round, hops };
 
         match self.below(18) {
-            0 => Message::Neighbor { hash, answer, by_parts },
+            0 => Message::Neighbor { hash, answer, by_parts: true },
             1 => Message::Rumor(self.rumor()),
             2 => Message::Delegated { level, rumor: self.rumor() },
             3 => Message::Prune,
@@ -325,7 +325,7 @@ impl Random {
             5 => Message::Known { origin, sequence },
             6 => Message::Hash(hash),
             7 => Message::Digest { have: self.list(0..=20, Self::have), answer },
-            8 => Message::Want { ranges: self.list(0..=20, Self::range), together },
+            8 => Message::Want { ranges: self.list(0..=20, Self::range), together: true },
             9 => Message::Forgotten(self.list(0..=20, Self::range)),
             10 => Message::Members { level, members: self.list(0..=8, Self::network_member) },
             11 => Message::Ping { member: self.id(), asker: self.id() },
@@ -341,7 +341,7 @@ impl Random {
             16 => {
                 let rumors = self.maybe(Self::number);
                 let watch_me = self.maybe(Self::flag);
-                Message::Table { hash, rumors, whole, watch_me }
+                Message::Table { hash, rumors, whole: false, watch_me }
             }
             _ => {
                 let what = self.pick(&[Compared::Rumors, Compared::Members]);

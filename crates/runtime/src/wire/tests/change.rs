@@ -14,7 +14,7 @@ impl Random {
         let [group, view, hears, accused, underway] = self.numbers();
         let ballot = self.ballot();
         let unheard = JoinRefusal::Unheard { of: self.id(), by: self.id() };
-        let reason = self.pick(&[JoinRefusal::NameTaken, JoinRefusal::Full, unheard]);
+        let reason = self.pick(&[JoinRefusal::Full, unheard]);
 
         let body = match self.below(12) {
             0 => Body::Prepare { ballot },
@@ -35,7 +35,7 @@ impl Random {
                 life: self.instance(),
                 next: self.maybe(Self::name),
                 hears: self.list(0..=8, Self::id),
-                shares: self.flag(),
+                shares: true,
             },
             _ => {
                 let pace = Pace { accused, underway, behind: self.flag() };

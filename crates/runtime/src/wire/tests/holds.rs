@@ -60,12 +60,11 @@ impl Random {
     }
 
     fn hold_change(&mut self) -> Change {
-        match self.below(5) {
+        match self.below(4) {
             0 => Change::Take(self.hold().into()),
             1 => Change::Break { ids: self.hold_ids(), by: self.note() },
             2 => Change::Close(HoldId(self.number())),
-            3 => Change::End(HoldId(self.number())),
-            _ => Change::Switch(self.number()),
+            _ => Change::End(HoldId(self.number())),
         }
     }
 

@@ -36,7 +36,6 @@ impl Random {
         let has_witness = voters.len() == 2 && !absent.is_empty();
 
         let mut plan = Plan::new(group_id, origin, view.number, size, voters);
-        plan.size_age = self.number();
         plan.absent = Absent::new(absent, has_witness);
         roles::Message::Plan(plan.into())
     }
