@@ -439,26 +439,17 @@ fn script_cannot_reverse_a_sentence() {
 }
 
 #[test]
-fn released_paths_serve_local_pages_only() {
+fn program_serves_local_pages_only() {
     let dir = Dir::new();
     let (mut play, address) = serve_by_program(&dir, "lost-holder");
     let port = port_of(&address);
 
-    let stories: Value = serde_json::from_str(&get(port, "/api/stories").text()).unwrap();
-    let first = stories["first"].as_str().unwrap();
-    assert_contains(first, "at 1200ms split p1 p2 | p3 for 5s");
+    let link: Value = serde_json::from_str(&get(port, "/api/lecture").text()).unwrap();
+    assert_eq!(link, json!({ "story": "lost-holder" }));
 
-    let run = |headers: &[&str], script: &str| request(port, "POST /api/run", headers, script);
-    let result: Value = serde_json::from_str(&run(&[], first).text()).unwrap();
-    assert_eq!(result["nodes"], json!(["p1", "p2", "p3"]));
-    assert!(
-        result["broken"].is_null() && result["frames"].as_array().unwrap().len() > 20,
-        "{result}"
-    );
-
-    let wrong = run(&[], "# A dance.\nnodes p1\nat 1s p1: dance\nuntil 2s");
-    assert_eq!(wrong.status, 400);
-    assert!(wrong.text().starts_with("line 3: at 1s p1: dance"));
-    assert_eq!(run(&["Origin: http://evil.example"], first).status, 403);
+    let question = json!({ "ask": "hash", "seed": "1" }).to_string();
+    let ask = |headers: &[&str]| request(port, "POST /api/lecture", headers, &question).status;
+    assert_eq!(ask(&[]), 200);
+    assert_eq!(ask(&["Origin: http://evil.example"]), 403);
     play.stop();
 }

@@ -1,8 +1,4 @@
 //! `roundelay sim play`: serves the page of the lecture, and answers its requests with the native simulator.
-//!
-//! `/api/stories`, `/api/draw` and `/api/run` belong to the page of earlier releases. They stay for programs that use them.
-
-mod frames;
 
 use super::stories;
 use crate::{args::sim::Play, web};
@@ -12,18 +8,16 @@ use axum::{
     extract::{DefaultBodyLimit, State},
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::get,
 };
 use roundelay_agent::guarded;
-use roundelay_core::mutation::Mutation;
-use roundelay_lecture::{NODES_MAX, REQUEST_BYTES_MAX};
+use roundelay_lecture::REQUEST_BYTES_MAX;
 use roundelay_program::{
     Shutdown, Usage,
     args::Format,
     output::{Output, escape},
 };
-use roundelay_sim::story::{self, KNOWN};
-use serde::Deserialize;
+use roundelay_sim::story;
 use serde_json::{Value, json};
 use std::{net::Ipv4Addr, process::ExitCode, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::Semaphore};
@@ -33,9 +27,7 @@ const RUNS_MAX: usize = 2;
 
 /// The state of the server.
 struct Server {
-    /// The script that the command line names.
-    first: String,
-    /// The same as the parameters of a link. Without any, the page begins with the first lesson.
+    /// The run that the command line names, as the parameters of a link. Without any, the page begins with the first lesson.
     link: Value,
     runs: Semaphore,
 }
@@ -43,13 +35,9 @@ struct Server {
 /// Serves the page until it is stopped.
 pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     let (seed, nodes) = (args.seed.unwrap_or(1), args.nodes.unwrap_or(5));
-    let first = match &args.story {
-        Some(name) => stories::find(name)?,
-        None => story::draw(seed, nodes.into(), false),
-    };
     let link = match &args.story {
         Some(name) if story::find(name).is_some() => json!({ "story": name }),
-        Some(_) => json!({ "script": first }),
+        Some(name) => json!({ "script": stories::find(name)? }),
         None if args.seed.is_none() && args.nodes.is_none() => json!({}),
         None => json!({ "seed": seed.to_string(), "nodes": nodes }),
     };
@@ -66,7 +54,7 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
         output.note(escape(&why)).await;
     }
 
-    let routes = routes(Arc::new(Server { first, link, runs: Semaphore::new(RUNS_MAX) }));
+    let routes = routes(Arc::new(Server { link, runs: Semaphore::new(RUNS_MAX) }));
     tokio::spawn(web::serve(listener, routes, Duration::MAX));
     shutdown.requested().await;
     Ok(ExitCode::SUCCESS)
@@ -75,9 +63,6 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
 fn routes(server: Arc<Server>) -> Router {
     let routes = Router::new()
         .route("/api/lecture", get(first_link).post(answer))
-        .route("/api/stories", get(catalog))
-        .route("/api/draw", post(draw))
-        .route("/api/run", post(simulate))
         .fallback(get(page))
         .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
         .with_state(server);
@@ -99,41 +84,6 @@ async fn answer(State(server): State<Arc<Server>>, request: Bytes) -> Response {
     let _permit = server.runs.acquire().await;
     match tokio::task::spawn_blocking(move || roundelay_lecture::answer(&request)).await {
         Ok(answer) => ([(header::CONTENT_TYPE, "application/json")], answer).into_response(),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
-    }
-}
-
-/// Lists the stories, each with the rules whose effect it shows best, and all rules that can be
-/// left out.
-async fn catalog(State(server): State<Arc<Server>>) -> Json<Value> {
-    let name = |mutation: &Mutation| format!("{mutation:?}");
-    let rules =
-        Mutation::ALL.iter().map(|it| json!({ "name": name(it), "text": it.rule().trim() }));
-    let stories = KNOWN.iter().map(|it| {
-        let rules: Value = it.rules.iter().map(|(mutation, _)| name(mutation)).collect();
-        json!({ "name": it.name, "subject": it.subject, "script": it.script(), "rules": rules })
-    });
-    let (stories, rules): (Value, Value) = (stories.collect(), rules.collect());
-    Json(json!({ "first": server.first, "stories": stories, "rules": rules }))
-}
-
-/// The parameters of a random story.
-#[derive(Deserialize)]
-struct RandomStory {
-    seed: u64,
-    nodes: usize,
-    trouble: bool,
-}
-
-async fn draw(Json(RandomStory { seed, nodes, trouble }): Json<RandomStory>) -> String {
-    story::draw(seed, nodes.clamp(2, NODES_MAX), trouble)
-}
-
-async fn simulate(State(server): State<Arc<Server>>, script: String) -> Response {
-    let _permit = server.runs.acquire().await;
-    match tokio::task::spawn_blocking(move || frames::run(&script)).await {
-        Ok(Ok(run)) => Json(run).into_response(),
-        Ok(Err(why)) => (StatusCode::BAD_REQUEST, why).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
