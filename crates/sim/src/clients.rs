@@ -21,7 +21,7 @@ use crate::{
     system::SystemUnderTest,
 };
 use client::Client;
-use core::mem;
+use core::{mem, ops::Range};
 use ledger::{Checked, Claim, Ledger};
 use roundelay_core::{
     change,
@@ -35,7 +35,7 @@ use roundelay_core::{
 use std::collections::BTreeMap;
 use world::{AtRelay, Due, Fault, Input, TICKET_BIT, World, client_of};
 
-/// The tickets of breaks and switches begin here.
+/// The tickets of breaks begin here.
 const ORDER_TICKETS: Ticket = 1 << (TICKET_BIT + 1);
 
 pub(crate) struct Clients<'a> {
@@ -44,11 +44,13 @@ pub(crate) struct Clients<'a> {
     world: World,
     /// The requests that a member has received and not answered. A release has the id of its hold.
     pending: BTreeMap<Ticket, (NodeId, Option<HoldId>)>,
-    /// The number of breaks and switches so far.
+    /// The number of tasks so far.
     orders: u64,
+    /// The period in which members ask for the return of all holds.
+    recall: Range<Time>,
     /// Whether the tasks of the scenario are planned.
     has_begun: bool,
-    /// Whether a break or a switch has found no member.
+    /// Whether a break has found no member.
     pub(crate) has_skipped_order: bool,
 }
 
@@ -72,6 +74,7 @@ impl<'a> Clients<'a> {
             world,
             pending: BTreeMap::new(),
             orders: 0,
+            recall: Time::ZERO..Time::ZERO,
             has_begun: false,
             has_skipped_order: false,
         }
@@ -97,7 +100,11 @@ impl<'a> Clients<'a> {
                 let by = "an operator".parse().expect("a valid note");
                 Due::Order(holds::Command::Break { ticket, lock, by }, dice)
             }
-            HoldAction::Switch(is_on) => Due::Order(holds::Command::Switch { ticket, is_on }, dice),
+            HoldAction::Recall(span) => {
+                self.recall = now + task.at..now + task.at + span;
+                self.world.busy_until = self.world.busy_until.max(self.recall.end);
+                return;
+            }
         };
         self.world.queue.push(now + task.at, due);
         self.world.busy_until = self.world.busy_until.max(now + task.at);
@@ -122,11 +129,10 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// Returns how many healthy clients work, and how many of them have a hold.
-    pub(crate) fn count_healthy(&self) -> (usize, usize) {
+    /// Returns how many healthy clients work and have a hold.
+    pub(crate) fn count_healthy_holders(&self) -> usize {
         let healthy = self.all.iter().filter(|client| client.usage.habit == Habit::Healthy);
-        let working = healthy.filter(|client| client.is_working());
-        (working.clone().count(), working.filter(|client| client.has_hold()).count())
+        healthy.filter(|client| client.is_working() && client.has_hold()).count()
     }
 
     /// Returns whether a healthy client still waits for its lock.
@@ -264,7 +270,7 @@ impl<'a> Clients<'a> {
     }
 
     fn on_command(&mut self, node: NodeId, command: &Command) {
-        use holds::Command::{Break, Cancel, Release, Renew, Return, Switch, TakeAs};
+        use holds::Command::{Break, Cancel, Release, Renew, Return, TakeAs};
 
         match *command {
             Command::Lock(tokenring::Command::Lock { ticket, .. }) if !Self::owns(ticket) => {}
@@ -273,8 +279,7 @@ impl<'a> Clients<'a> {
                 TakeAs { ticket, .. }
                 | Renew { ticket, .. }
                 | Return { ticket, .. }
-                | Break { ticket, .. }
-                | Switch { ticket, .. },
+                | Break { ticket, .. },
             ) => {
                 self.pending.insert(ticket, (node, None));
             }
@@ -321,7 +326,8 @@ impl<'a> Clients<'a> {
                 self.note_answer(ticket, answer, now);
 
                 let obstacle = step.machine.node().holds().and_then(Holds::obstacle);
-                let must_return = obstacle.is_some_and(|it| it != Refusal::Outside);
+                let must_return =
+                    obstacle.is_some_and(|it| it != Refusal::Outside) || self.recall.contains(&now);
                 self.reply(
                     ticket,
                     Input::Answered { ticket, answer: answer.clone(), must_return },

@@ -3,7 +3,7 @@
 use core::{num::NonZeroU32, time::Duration};
 use roundelay_core::{
     Name,
-    jobs::{self, Call, Outcome},
+    jobs::{Call, Outcome},
     scheduler::{self, Answer, Report, Request, Schedule, Timing},
     stack::{Command, Event},
     time::Time,
@@ -63,10 +63,10 @@ impl Cron {
         Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
     }
 
-    /// Returns the next commands with their delays, if the event concerns an errand.
+    /// Returns the next commands with their delays, if the event concerns an errand. `caller` is the name of the node.
     pub(crate) fn on_event(
         &mut self,
-        caller: Caller<'_>,
+        caller: &str,
         event: &Event,
         now: Time,
     ) -> Option<Vec<(Duration, Command)>> {
@@ -74,47 +74,27 @@ impl Cron {
             Event::Lock(tokenring::Event::Granted { ticket, fence, .. }) => {
                 self.on_granted(caller, ticket, fence, now)
             }
-            Event::Jobs(jobs::Event::Answered {
-                ticket,
-                answer: jobs::Answer::Started { ref run, .. },
-            }) => {
-                let open = self.0.get(&ticket)?;
-                let run = jobs::Run { outcome: Some(open.outcome()), ..(**run).clone() }.into();
-                Some(vec![(
-                    open.work,
-                    Command::Jobs(jobs::Command::Finish { ticket, lock: lock(), run }),
-                )])
-            }
             Event::Scheduler(scheduler::Event::Answered {
                 ticket,
                 answer: Answer::Started { ref attempt, .. },
             }) => Some(vec![self.0.get_mut(&ticket)?.run(ticket, attempt.run.fence)]),
-            Event::Jobs(jobs::Event::Answered { ticket, .. })
-            | Event::Scheduler(scheduler::Event::Answered { ticket, .. }) => {
-                self.on_answered(ticket)
-            }
+            Event::Scheduler(scheduler::Event::Answered { ticket, .. }) => self.on_answered(ticket),
             _ => None,
         }
     }
 
     fn on_granted(
         &mut self,
-        caller: Caller<'_>,
+        caller: &str,
         ticket: Ticket,
         fence: u64,
         now: Time,
     ) -> Option<Vec<(Duration, Command)>> {
         let open = self.0.get_mut(&ticket)?;
-        let machine = Name::new(caller.name).ok()?;
+        let machine = Name::new(caller).ok()?;
         let time_ms = open.called.as_nanos() / 1_000_000;
         let call = Call { machine: machine.clone(), time_ms, period_ms: PERIOD_MS };
         let waited = now.since(open.called);
-
-        if !caller.has_scheduler {
-            let begin =
-                jobs::Command::Begin { ticket, lock: lock(), fence, call: call.into(), waited };
-            return Some(vec![(Duration::ZERO, Command::Jobs(begin))]);
-        }
 
         let request = match Errand::of(open.work) {
             Errand::Period => Request::new(lock(), call, Timing::Period(None)),
@@ -159,14 +139,6 @@ impl Cron {
         let has_lock = !open.has_released;
         Some(has_lock.then(|| (Duration::ZERO, unlock(ticket))).into_iter().collect())
     }
-}
-
-/// The node of an application.
-#[derive(Clone, Copy)]
-pub(crate) struct Caller<'a> {
-    pub(crate) name: &'a str,
-    /// False for an earlier version, which calls only the job with the period.
-    pub(crate) has_scheduler: bool,
 }
 
 impl Open {

@@ -46,8 +46,6 @@ excuses! {
         CutForgotten,
         /// A view needs a member that cannot install it, because the previous view has lost its quorum.
         Stranded,
-        /// Members with older rules wait for an observer that does not know that they have admitted it.
-        UnknownView,
         /// Backups have replaced all records of the newest view.
         LostInRestore,
     }
@@ -56,26 +54,16 @@ excuses! {
         WaitForLeaver,
         /// Two of three machines waited for the third, whose network failed while it had the only copy of a message.
         OnlyCopyOnThird,
-        /// A majority of the disks waited for the others, because a member has older rules.
-        WaitBesideOldMember,
-        /// A stop was like a crash, because a member has older rules: it found no successor, or did not keep the view.
-        StopBesideOldMember,
         /// A newcomer raised the storage of the group above that of the other observers, so a place stayed free.
         StorageRose,
         /// A hand-over lost a member with a slow application: it was removed as slow, or had not caught up in time.
         SlowReader,
-        /// A restart in a fleet with older rules made the group, or a node in a crash loop, forget the size.
-        SizeBesideOldMember,
-        /// An incident had no holder that had to go on, because a member with older rules knows no holds.
-        NoHolder,
         /// The branches of a split group reunited only when the operator erased disks.
         EraseToReunite,
         /// They reunited only when the operator used `force` again.
         ForceToReunite,
         /// The table of locks was full, so a member of a split group got no fence to compare.
         FullLockTable,
-        /// A member with older rules went on looking for others in the idle period.
-        OldMemberSearch,
         /// A publisher was left alone, and did not have to learn who had its rumor.
         LonePublisher,
         /// An operator may have split the group, so holds did not have to exclude each other.
@@ -98,8 +86,6 @@ excuses! {
         Leave,
         /// No suitable node ran when an operator wanted to act.
         Intervention,
-        /// All members have older rules, which know no size.
-        Resize,
         /// All machines were members.
         RestartOfObservers,
         /// No member was ahead of the others, so none outlived a power failure.
@@ -112,7 +98,7 @@ excuses! {
         Departure,
         /// Half of the members had no disk.
         Shutdown,
-        /// There was a single member, or a machine without a disk or with older rules.
+        /// There was a single member, or a machine without a disk.
         LastMemberLoss,
         /// There were fewer than three members.
         MajorityLoss,

@@ -13,7 +13,6 @@ mod observe;
 mod standstill;
 
 pub use background::is_background;
-pub(crate) use background::is_search_of_old_member;
 pub use counts::Counts;
 pub(crate) use standstill::Fate;
 
@@ -62,7 +61,6 @@ const RELEASED: Goal = goal("lock_released", "docs/internals/token-ring.md: boun
 pub(crate) const HOLD_ANSWERED: Goal = goal("hold_answered", "docs/internals/holds.md: progress");
 pub(crate) const HOLDS_END: Goal = goal("holds_end", "docs/internals/holds.md: progress");
 pub(crate) const HOLD_EXPIRES: Goal = goal("hold_expires", "docs/internals/holds.md: L10");
-pub(crate) const HOLDS_RETURN: Goal = goal("holds_return", "docs/internals/holds.md: L14");
 const SENT: Goal = goal("send_answered", "docs/internals/multicast.md: validity");
 const DELIVERED: Goal = goal("all_delivered", "docs/internals/multicast.md: uniform agreement");
 const PUBLISHED: Goal = goal("publish_answered", "docs/internals/gossip.md: everybody");

@@ -22,7 +22,7 @@ use core::fmt;
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     protocol::{Context, EffectOf, Rng},
-    recording::{Header, StackEntry},
+    recording::{Entry, Header},
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -64,7 +64,7 @@ impl<P: SystemUnderTest> Replay<P> {
 
     /// Gives the node its next input, and compares its effects with the recorded ones. Each input is
     /// compared by itself, so later ones may match again after [`Divergence::Effects`].
-    pub fn step(&mut self, entry: &StackEntry) -> Result<(), Divergence> {
+    pub fn step(&mut self, entry: &Entry) -> Result<(), Divergence> {
         self.effects.clear();
         if !entry.follows(self.hash) {
             return Err(Divergence::Input);

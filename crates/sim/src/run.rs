@@ -16,7 +16,7 @@ use crate::{
     clients::Clients,
     dice::{Dice, ms},
     excuse::{Excuse, Excuses},
-    goal::{EMPTIED, Goals, Unmet, is_background, is_search_of_old_member},
+    goal::{EMPTIED, Goals, Unmet, is_background},
     invariant::{Branches, Instance, Invariants, Seen},
     limits::{self, Meter},
     network::Partition,
@@ -371,15 +371,10 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             self.goals.see(who, seen);
             let Seen::Sent(to, message) = seen else { continue };
             self.links.count_copies(to, message);
-            if !self.quiet || is_background(message, self.scenario, self.standstill.is_some()) {
-                continue;
-            }
-
-            if !is_search_of_old_member(who, message) {
+            if self.quiet && !is_background(message, self.scenario, self.standstill.is_some()) {
                 let message = format!("{message:?}");
                 return Err(Failure::Restless { time, name: name(), message });
             }
-            self.excuses.note(Excuse::OldMemberSearch);
         }
         if step.ended.is_some() {
             self.on_crash_in_step(node);

@@ -145,11 +145,7 @@ struct Slot<P: Protocol> {
     disk: Disk,
     /// The planned crash of this instance.
     crash_point: Option<CrashPoint>,
-    translation: Translation<P>,
 }
-
-/// Returns the messages that a node gets instead of one that it would not understand.
-type Translation<P> = fn(&P, &<P as Protocol>::Message) -> Option<Vec<<P as Protocol>::Message>>;
 
 enum State<P: Protocol> {
     Absent,
@@ -215,7 +211,6 @@ impl<P: Protocol> Simulator<P> {
             timers: BTreeMap::new(),
             disk: Disk::default(),
             crash_point: None,
-            translation: |_, _| None,
         };
         assert!(self.index.insert(id, self.nodes.len()).is_none(), "two nodes with one id");
         self.nodes.push(slot);
@@ -545,15 +540,7 @@ impl<P: Protocol> Simulator<P> {
         // Messages to unknown nodes are lost.
         let Some(to) = self.index.get(&peer).copied() else { return };
 
-        let Slot { machine, translation, .. } = &self.nodes[to];
-        match translation(machine, message) {
-            Some(messages) => messages.iter().for_each(|it| self.transmit(node, to, it)),
-            None => self.transmit(node, to, message),
-        }
-    }
-
-    fn transmit(&mut self, node: usize, to: usize, message: &P::Message) {
-        let (from, peer) = (self.nodes[node].id, self.nodes[to].id);
+        let from = self.nodes[node].id;
         let mut delays = mem::take(&mut self.delays);
         let packet = Packet { from, to: peer, sent: self.now, message };
         self.network.judge(&packet, &mut delays);

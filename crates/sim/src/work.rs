@@ -1,12 +1,12 @@
 //! The simulated applications: their requests to the nodes, and their reactions to events.
 
-use crate::cron::{Caller, Cron};
+use crate::cron::Cron;
 use bytes::Bytes;
 use core::time::Duration;
 use roundelay_core::{
     detector, gossip,
     id::hash64,
-    multicast, rules,
+    multicast,
     stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Wait},
@@ -96,8 +96,6 @@ pub(crate) struct Application {
     /// The tickets of requested locks, each with how long the lock will be kept.
     keeps: BTreeMap<u64, Duration>,
     cron: Cron,
-    /// Whether the node runs the scheduler, according to its last view.
-    has_scheduler: bool,
     /// The time of the last event.
     now: Time,
 }
@@ -128,14 +126,10 @@ impl Application {
     /// Returns the reaction to an event.
     pub(crate) fn on_event(&mut self, event: &Event, now: Time) -> Agenda {
         self.now = now;
-        let caller = Caller { name: &self.name, has_scheduler: self.has_scheduler };
-        if let Some(agenda) = self.cron.on_event(caller, event, now) {
+        if let Some(agenda) = self.cron.on_event(&self.name, event, now) {
             return agenda;
         }
-        if let Event::View { view, .. } = event {
-            let own = view.members.iter().find(|member| member.name.as_str() == self.name);
-            self.has_scheduler =
-                own.is_some_and(|own| rules::known_to(own.life) >= rules::SCHEDULES);
+        if let Event::View { .. } = event {
             self.member = true;
             let tasks = core::mem::take(&mut self.plan.from_install);
             return self.agenda(tasks);

@@ -6,14 +6,8 @@
 //! FLEET_SEEDS=9000000..9010000 cargo test --release -p roundelay-sim --test simulator -- --ignored --nocapture chosen_fleets
 //! ```
 
-use roundelay_core::{
-    Effect,
-    change::Body,
-    rules,
-    stack::{Message, Stack},
-};
 use roundelay_sim::{
-    Fault, Scenario, Selection, Step, attempt,
+    Fault, Scenario, Selection, attempt,
     excuse::{Excuse, Excuses},
     fault::Tally,
     goal::Counts,
@@ -29,20 +23,14 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::WitnessLost => 7,
         Excuse::CutForgotten => 1,
         Excuse::Stranded => 1,
-        Excuse::UnknownView => 1,
         Excuse::LostInRestore => 1,
         Excuse::WaitForLeaver => 1,
         Excuse::OnlyCopyOnThird => 1,
-        Excuse::WaitBesideOldMember => 4,
-        Excuse::StopBesideOldMember => 24,
         Excuse::StorageRose => 1,
         Excuse::SlowReader => 1,
-        Excuse::SizeBesideOldMember => 5,
-        Excuse::NoHolder => 7,
         Excuse::EraseToReunite => 4,
         Excuse::ForceToReunite => 6,
         Excuse::FullLockTable => 16,
-        Excuse::OldMemberSearch => 22,
         Excuse::LonePublisher => 1,
         Excuse::HoldsInSplit => 15,
         Excuse::HistoryAfterRestore => 32,
@@ -53,7 +41,6 @@ fn budget(excuse: Excuse) -> u64 {
         Excuse::Crash => 210,
         Excuse::Leave => 70,
         Excuse::Intervention => 32,
-        Excuse::Resize => 3,
         Excuse::RestartOfObservers => 3,
         Excuse::Survivor => 7,
         Excuse::CrashLoop => 20,
@@ -68,11 +55,10 @@ fn budget(excuse: Excuse) -> u64 {
 
 #[test]
 fn thousand_seeds_pass_and_cover_all_faults() {
-    let Totals { counts, faults, old_proposals, .. } = sweep(0..SEEDS, |_| true);
+    let Totals { counts, faults, .. } = sweep(0..SEEDS, |_| true);
 
     assert_exercised(&counts);
     assert_injected(&faults);
-    assert!(old_proposals >= 3, "only {old_proposals} proposals with older rules");
 }
 
 #[test]
@@ -89,7 +75,6 @@ struct Totals {
     counts: Counts,
     faults: Tally,
     excuses: Excuses,
-    old_proposals: u64,
     failed: Vec<u64>,
 }
 
@@ -117,9 +102,8 @@ fn sweep(range: Range<u64>, is_chosen: fn(&u64) -> bool) -> Totals {
 }
 
 fn run(seed: u64, totals: &Mutex<Totals>) {
-    let mut old_proposals = 0;
     let scenario = Scenario::of_sweep(seed, Selection::ALL);
-    let result = attempt(&scenario, &mut |step| old_proposals += u64::from(is_old_proposal(step)));
+    let result = attempt(&scenario, &mut |_| ());
 
     let mut totals = totals.lock().unwrap();
     match result {
@@ -127,22 +111,12 @@ fn run(seed: u64, totals: &Mutex<Totals>) {
             totals.counts.add(&report.counts);
             totals.faults.add(&report.faults);
             totals.excuses.add(&report.excuses);
-            totals.old_proposals += old_proposals;
         }
         Err(failure) => {
             println!("roundelay sim run --seed {seed}: {failure}");
             totals.failed.push(seed);
         }
     }
-}
-
-fn is_old_proposal(step: &Step<'_, Stack>) -> bool {
-    let is_old = rules::known_to(step.machine.instance()) < rules::ROLES;
-    is_old
-        && step.effects.iter().any(|effect| {
-            let Effect::Send { message: Message::Change(sent), .. } = effect else { return false };
-            matches!(sent.body, Body::Accept { .. })
-        })
 }
 
 /// The runs are a test of the protocols only if every operation happens often enough.

@@ -7,7 +7,7 @@ use crate::{
 use roundelay::{Group, Node};
 use roundelay_core::{
     protocol::Input,
-    recording::{self, StackEntry},
+    recording::{self, Entry},
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, fs, io::Read, thread};
@@ -33,7 +33,7 @@ fn replays(dir: &Dir, files: &str) -> (Vec<Value>, Value) {
 }
 
 /// The entries of a recording, with their offsets.
-pub(crate) fn entries(bytes: &[u8]) -> Vec<(usize, StackEntry)> {
+pub(crate) fn entries(bytes: &[u8]) -> Vec<(usize, Entry)> {
     let (_, mut at) = recording::header(bytes).unwrap().unwrap();
     let mut entries = Vec::new();
     while let Some((entry, length)) = recording::read_entry(&bytes[at..], true).unwrap() {

@@ -41,7 +41,7 @@ pub(super) struct World {
 
 pub(super) enum Due {
     Client(usize, Input),
-    /// A break or a switch, with the stream that chooses its member.
+    /// A break, with the stream that chooses its member.
     Order(holds::Command, Dice),
 }
 
@@ -62,7 +62,7 @@ pub(super) enum Input {
         ticket: Ticket,
         is_connected: bool,
     },
-    /// `must_return` is set if the member knows an obstacle to holds.
+    /// `must_return` is set if the member knows an obstacle to holds, or during a recall.
     Answered {
         ticket: Ticket,
         answer: Answer,

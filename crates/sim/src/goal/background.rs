@@ -1,8 +1,8 @@
 //! The messages that a group may still send once it has reached its goals.
 
-use crate::{invariant::Instance, scenario::Scenario};
+use crate::scenario::Scenario;
 use roundelay_core::{
-    change, gossip, rules, stack,
+    change, gossip, stack,
     tokenring::{self, Mode},
 };
 
@@ -34,7 +34,6 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
         stack::Message::Bootstrap(_)
         | stack::Message::Order(_)
         | stack::Message::OrderBlock(_)
-        | stack::Message::Jobs(_)
         | stack::Message::Scheduler(_)
         | stack::Message::Holds(_) => cannot_continue,
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
@@ -43,9 +42,4 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
         }
         _ => false,
     }
-}
-
-/// Whether a member with older rules asks a peer for its group. It asks observers again and again.
-pub(crate) fn is_search_of_old_member(sender: Instance, message: &stack::Message) -> bool {
-    rules::known_to(sender.id) < rules::ROLES && matches!(message, stack::Message::Bootstrap(_))
 }

@@ -4,7 +4,7 @@
 
 use super::Goals;
 use crate::{excuse::Excuse, invariant::Instance, scenario::Scenario};
-use roundelay_core::{roles, rules, view::View};
+use roundelay_core::{roles, view::View};
 
 /// What has become of a member of a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +57,7 @@ impl Goals {
         }
 
         let restarted = with(Fate::Restarted);
-        let is_current = rules::known_to_all(members().map(|who| who.id)) >= rules::EARLY_LOSS;
-        if 2 * restarted.len() <= view.len() || !is_current {
+        if 2 * restarted.len() <= view.len() {
             return Some(Excuse::WitnessLost);
         }
         self.wait_after_restart(view, scenario, &restarted, !running.is_empty())

@@ -129,10 +129,10 @@ impl Admission {
             self.accepted.remove(&who);
         }
 
-        // Only the plan of the author is sure to have the size that it has used, unless it has learned that size later (R2).
+        // Only the plan of the author is sure to have the size that it has used (R2).
         let voters = plan.voters.iter().map(|it| Instance { node: it.name.id(), id: it.instance });
         let is_author = self.authors.get(&(plan.view, voters.clone().collect())) == Some(&who);
-        let Some(before) = before.filter(|_| is_author && plan.size_age == 0) else {
+        let Some(before) = before.filter(|_| is_author) else {
             return Ok(());
         };
 
@@ -178,17 +178,6 @@ mod tests {
 
         group_of_three().rejects(&admits(&[14, 15]), "beyond the size");
         group_of_three().rejects(&admits(&[1, 14]), "beyond the size");
-    }
-
-    #[test]
-    fn proposer_may_learn_the_size_too_late() {
-        let mut lines = admits(&[14, 15]);
-        if let Line::Effect(Effect::Emit(stack::Event::Roles(roles::Event::Plan(plan)))) =
-            &mut lines[1].1
-        {
-            std::sync::Arc::make_mut(plan).size_age = 1;
-        }
-        group_of_three().allows(&lines);
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Invariant for Answers {
 }
 
 fn request(command: &stack::Command) -> Option<Request> {
-    use holds::Command::{Break, BreakOnly, Release, Renew, Return, Switch, Take, TakeAs};
+    use holds::Command::{Break, BreakOnly, Release, Renew, Return, Take, TakeAs};
     use tokenring::Command::{Lock, Relock};
     Some(match *command {
         stack::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. })
@@ -63,8 +63,7 @@ fn request(command: &stack::Command) -> Option<Request> {
             | Renew { ticket, .. }
             | Release { ticket, .. }
             | Break { ticket, .. }
-            | BreakOnly { ticket, .. }
-            | Switch { ticket, .. },
+            | BreakOnly { ticket, .. },
         ) => Request::Holds(ticket),
         stack::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),
         stack::Command::Gossip(gossip::Command::Publish { ticket, .. })

@@ -4,7 +4,7 @@ use super::{Checked, Facts, Instance, Invariant, Seen, one_order::new_position};
 use roundelay_core::{
     multicast::{Event, Line},
     protocol::Input,
-    rules, stack,
+    stack,
     view::Saved,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,8 +54,7 @@ impl Invariant for KeptOrder {
         match seen {
             Seen::Input(Input::Start(Some(saved))) => self.due = bounds(saved),
             Seen::Input(Input::Timer(stack::Timer::Detector(_))) => {
-                let saves = view().is_some() && rules::known_to(who.id) >= rules::KEPT_ORDER;
-                self.due = saves.then(|| Due::Saved(self.of(who).reached));
+                self.due = view().map(|_| Due::Saved(self.of(who).reached));
             }
             Seen::Appended(entry) => return self.on_append(who, &entry.line),
             Seen::Saved(record) if record.promised.is_some() || record.stopped.is_some() => {
@@ -105,10 +104,9 @@ impl KeptOrder {
     }
 
     fn on_loss(&mut self, view: u64, base: u64, members: &[Instance]) {
-        let all_know = rules::known_to_all(members.iter().map(|it| it.id)) >= rules::KEPT_ORDER;
         let last = members.iter().map(|it| self.of(*it).reached).max();
 
-        if let Some(last) = last.filter(|last| all_know && *last < base) {
+        if let Some(last) = last.filter(|last| *last < base) {
             self.kept.entry(view).or_insert(last);
         }
     }

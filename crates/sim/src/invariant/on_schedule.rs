@@ -4,7 +4,6 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use core::{num::NonZeroU32, time::Duration};
 use roundelay_core::{
     protocol::Input,
-    rules,
     scheduler::{Answer, Command, Event, Report, Request, Skip, Timing},
     stack,
     tokenring::{LockName, Ticket},
@@ -138,9 +137,7 @@ impl OnSchedule {
     }
 
     fn on_answer(&mut self, who: Instance, ticket: Ticket, answer: &Answer) -> Checked {
-        let members = self.views.get(&who).map_or(&[][..], |view| &view.members);
-        let knows_schedules = |it: &&Member| rules::known_to(it.life) >= rules::SCHEDULES;
-        let members: Vec<Member> = members.iter().filter(knows_schedules).cloned().collect();
+        let members = self.views.get(&who).map(|view| view.members.to_vec()).unwrap_or_default();
 
         match (self.open.remove(&(who, ticket)), answer) {
             (Some(Open::Change(entry)), Answer::Recorded) => {

@@ -4,19 +4,17 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use core::time::Duration;
 use roundelay_core::{
     NodeId,
-    jobs::{self, Call, Record, Run},
+    jobs::Call,
     protocol::Input,
-    rules,
-    scheduler::{Answer, Attempt, Command, Event, Report, Skip, Timing},
+    scheduler::{Answer, Attempt, Command, Event, Job, Report, Skip, Timing},
     stack,
     tokenring::{LockName, Ticket},
     view::{Member, View},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// A job that succeeded does not run again in its period while a member that knows of the success
-/// is in the group. A call is skipped only for a success in its period. It never runs late, nor in
-/// a view with a member whose version keeps no job records.
+/// is in the group. A call is skipped only for a success in its period. It never runs late.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct OncePerPeriod {
     views: BTreeMap<Instance, View>,
@@ -37,8 +35,8 @@ struct OpenCall {
     call: Call,
     /// The newest success when the call was made.
     success: Option<(Attempt, Vec<Member>)>,
-    /// Why the call must not run in any case.
-    obstacle: Option<&'static str>,
+    /// Whether the call has waited too long to run.
+    is_late: bool,
 }
 
 impl Invariant for OncePerPeriod {
@@ -49,26 +47,17 @@ impl Invariant for OncePerPeriod {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(stack::Command::Jobs(command))) => {
-                self.on_earlier_command(who, command);
-            }
             Seen::Input(Input::Command(stack::Command::Scheduler(command))) => {
                 self.on_command(who, command);
             }
-            Seen::Input(Input::Message { message: stack::Message::Jobs(message), .. }) => {
-                self.on_records(who, &message.records);
-            }
             Seen::Input(Input::Message { message: stack::Message::Scheduler(message), .. }) => {
-                self.on_records(who, &jobs::Message::from(message).records);
+                self.on_jobs(who, &message.jobs);
             }
             Seen::Emitted(stack::Event::View { view, .. }) => {
                 self.views.insert(who, view.clone());
             }
-            Seen::Emitted(stack::Event::Jobs(jobs::Event::Answered { ticket, answer })) => {
-                return self.on_answer(who, *ticket, current(answer).as_ref());
-            }
             Seen::Emitted(stack::Event::Scheduler(Event::Answered { ticket, answer })) => {
-                return self.on_answer(who, *ticket, Some(answer));
+                return self.on_answer(who, *ticket, answer);
             }
             _ => {}
         }
@@ -77,19 +66,6 @@ impl Invariant for OncePerPeriod {
 }
 
 impl OncePerPeriod {
-    fn on_earlier_command(&mut self, who: Instance, command: &jobs::Command) {
-        match command.clone() {
-            jobs::Command::Begin { ticket, lock, call, waited, .. } => {
-                self.on_call(who, ticket, lock, *call, waited);
-            }
-            jobs::Command::Finish { ticket, lock, run } => {
-                self.on_finish(who, ticket, lock, Attempt::new(*run));
-            }
-            jobs::Command::Forget { lock, .. } => _ = self.successes.remove(&lock),
-            _ => {}
-        }
-    }
-
     fn on_command(&mut self, who: Instance, command: &Command) {
         match command.clone() {
             Command::Begin { ticket, request, waited, .. }
@@ -116,12 +92,8 @@ impl OncePerPeriod {
         waited: Duration,
     ) {
         let is_late = waited.as_millis() * 4 > u128::from(call.period_ms) * 3;
-        let has_old = !self.members(who).iter().all(has_records);
-        let obstacle = is_late.then_some("the call has waited too long");
-        let obstacle = obstacle.or(has_old.then_some("a member has no records"));
-
         let success = self.successes.get(&lock).cloned();
-        self.calls.insert((who, ticket), OpenCall { lock, call, success, obstacle });
+        self.calls.insert((who, ticket), OpenCall { lock, call, success, is_late });
     }
 
     fn on_finish(&mut self, who: Instance, ticket: Ticket, lock: LockName, attempt: Attempt) {
@@ -135,20 +107,18 @@ impl OncePerPeriod {
         self.finishes.insert((who, ticket), (lock, attempt));
     }
 
-    fn on_records(&mut self, who: Instance, records: &[Record]) {
-        for record in records {
-            let newest = self.received.entry((who.node, record.lock.clone())).or_default();
-            *newest = record.success.as_ref().map_or(0, |run| run.number).max(*newest);
+    fn on_jobs(&mut self, who: Instance, jobs: &[Arc<Job>]) {
+        for job in jobs {
+            let newest = self.received.entry((who.node, job.name.clone())).or_default();
+            *newest = job.success().map_or(0, |success| success.run.number).max(*newest);
         }
     }
 
-    /// Checks an answer. None stands for a refusal.
-    fn on_answer(&mut self, who: Instance, ticket: Ticket, answer: Option<&Answer>) -> Checked {
-        let members: Vec<Member> =
-            self.members(who).iter().filter(|it| has_records(it)).cloned().collect();
+    fn on_answer(&mut self, who: Instance, ticket: Ticket, answer: &Answer) -> Checked {
+        let members = self.members(who).to_vec();
         if let Some((lock, attempt)) = self.finishes.remove(&(who, ticket))
             && let Some((newest, witnesses)) = self.successes.get_mut(&lock)
-            && (&attempt, answer) == (newest, Some(&Answer::Recorded))
+            && (&attempt, answer) == (newest, &Answer::Recorded)
         {
             let lacks_it = |id| self.received.get(&(id, lock.clone())) < Some(&attempt.run.number);
             if let Some(member) = members.iter().find(|it| it.id != who.node && lacks_it(it.id)) {
@@ -157,12 +127,12 @@ impl OncePerPeriod {
             witnesses.clone_from(&members);
         }
 
-        let Some(OpenCall { lock, call, success, obstacle }) = self.calls.remove(&(who, ticket))
+        let Some(OpenCall { lock, call, success, is_late }) = self.calls.remove(&(who, ticket))
         else {
             return Ok(());
         };
         match answer {
-            Some(Answer::Skipped(skip)) => match &**skip {
+            Answer::Skipped(skip) => match &**skip {
                 Skip::Done(done)
                     if done.has_succeeded() && in_one_period(&call, done.slot_ms()) =>
                 {
@@ -171,20 +141,23 @@ impl OncePerPeriod {
                 Skip::Done(_) => Err(format!("skips {lock} for {call:?}, because of {skip:?}")),
                 _ => Ok(()),
             },
-            Some(Answer::Started { attempt, .. }) => {
+            Answer::Started { attempt, .. } => {
                 self.started.insert((who, attempt.run.fence), (lock.clone(), (**attempt).clone()));
 
-                // An earlier version knows only the time of a call, not the time that it counts for.
                 let is_repeated = success.is_some_and(|(done, witnesses)| {
                     self.successes.get(&lock).is_some_and(|(newest, _)| *newest == done)
                         && in_one_period(&call, done.slot_ms())
-                        && in_one_period(&call, done.run.call.time_ms)
                         && witnesses.iter().any(|witness| members.contains(witness))
                 });
-                let obstacle =
-                    obstacle.or(is_repeated.then_some("it has succeeded in this period"));
-                obstacle
-                    .map_or(Ok(()), |why| Err(format!("runs {lock} for {call:?}, although {why}")))
+                ensure!(
+                    !is_late,
+                    "runs {lock} for {call:?}, although the call has waited too long"
+                );
+                ensure!(
+                    !is_repeated,
+                    "runs {lock} for {call:?}, although it has succeeded in this period"
+                );
+                Ok(())
             }
             _ => Ok(()),
         }
@@ -193,24 +166,6 @@ impl OncePerPeriod {
     fn members(&self, who: Instance) -> &[Member] {
         self.views.get(&who).map_or(&[], |view| &view.members)
     }
-}
-
-/// Converts the answer of an earlier version, unless it is a refusal.
-fn current(answer: &jobs::Answer) -> Option<Answer> {
-    let attempt = |run: &Run| Attempt::new(run.clone());
-
-    Some(match answer {
-        jobs::Answer::Started { run, .. } => {
-            Answer::Started { attempt: attempt(run).into(), previous: None }
-        }
-        jobs::Answer::Skipped(run) => Answer::Skipped(Skip::Done(attempt(run)).into()),
-        jobs::Answer::Recorded => Answer::Recorded,
-        jobs::Answer::Refused(_) => return None,
-    })
-}
-
-fn has_records(member: &Member) -> bool {
-    rules::known_to(member.life) >= rules::JOBS
 }
 
 /// The allowance is a tenth of the period for all periods of the simulator.

@@ -6,7 +6,7 @@ use roundelay_core::{
     multicast::{Delivery, Event},
     protocol::Input,
     roles::{self, Absent, Storage},
-    rules, stack,
+    stack,
     view::Value,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,8 +119,7 @@ impl TwoOfThree {
 }
 
 fn has_disk(instance: InstanceId) -> bool {
-    rules::known_to(instance) == rules::CURRENT
-        && roles::storage_of(instance) >= Some(Storage::DataDir)
+    roles::storage_of(instance) >= Some(Storage::DataDir)
 }
 
 #[cfg(test)]

@@ -12,8 +12,7 @@ use roundelay_core::{
     id::{Name, NodeId},
     multicast::{Line, LogEntry},
     protocol::{Effect, EffectOf, Input, InputOf},
-    recording::StackEntry,
-    rules,
+    recording::Entry,
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
@@ -96,7 +95,7 @@ pub struct RecordedInstance<P: SystemUnderTest, R> {
 /// The next input of an instance.
 #[derive(Debug)]
 struct Next {
-    entry: StackEntry,
+    entry: Entry,
     time: Time,
     /// If the input is a message, its sender and its hash in [`History::sent`].
     message: Option<(NodeId, u64)>,
@@ -349,10 +348,6 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     fn note_effects(&mut self, at: usize) {
         let RecordedInstance { replay, who, .. } = &self.instances[at];
         let disk = self.disks.entry(who.node).or_default();
-        let lacks_blocks = |peer| {
-            let mut instances = self.instances.iter().filter(|it| it.who.node == peer);
-            instances.any(|it| rules::known_to(it.who.id) < rules::BLOCKS)
-        };
 
         for effect in replay.effects() {
             match effect {
@@ -360,11 +355,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
                 Effect::Save(record) => _ = disk.records.insert(hash(&**record)),
                 Effect::Send { to, message } => {
                     for peer in to.peers().iter().filter(|peer| self.recorded.contains(peer)) {
-                        let is_split = message.count() > 1 && lacks_blocks(*peer);
-                        let singles = if is_split { message.without_blocks() } else { Vec::new() };
-                        for message in singles.iter().chain([message]) {
-                            *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
-                        }
+                        *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
                     }
                 }
                 _ => {}
@@ -425,7 +416,7 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
     }
 
     /// Returns the step of the entry that the node has just handled.
-    fn step(&self, time: Time, entry: StackEntry, ended: Option<CrashPoint>) -> Step<'_, P> {
+    fn step(&self, time: Time, entry: Entry, ended: Option<CrashPoint>) -> Step<'_, P> {
         Step {
             time,
             node: self.who.node,

@@ -1,7 +1,7 @@
 //! Reads a recording, entry by entry.
 
 use core::fmt;
-use roundelay_core::recording::{self, Header, StackEntry};
+use roundelay_core::recording::{self, Entry, Header};
 use std::io::{self, Read};
 
 /// The number of bytes to read at once.
@@ -49,7 +49,7 @@ impl<R: Read> Reader<R> {
     }
 
     /// Returns the next entry, or `None` at the end.
-    pub fn next_entry(&mut self) -> Result<Option<StackEntry>, ReadError> {
+    pub fn next_entry(&mut self) -> Result<Option<Entry>, ReadError> {
         loop {
             let ended = self.buffer.ended;
             if let Some((entry, length)) = recording::read_entry(self.buffer.bytes(), ended)? {

@@ -16,7 +16,7 @@ use crate::{
     dice::ms,
     excuse::Excuse,
     invariant::Instance,
-    scenario::{Intervention, Machine, Outage, Stop, Targets},
+    scenario::{Intervention, Outage, Stop, Targets},
     system::SystemUnderTest,
 };
 use roundelay_core::{id::NodeId, roles, stack::Command, time::Time};
@@ -83,13 +83,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
     }
 
-    /// Asks any member that knows roles for this size.
+    /// Asks any member for this size.
     fn resize(&mut self, size: usize) {
-        let mut members = self.members();
-        members.retain(|node| self.scenario.machine(*node) != Machine::Old);
-        let Some(first) = members.first() else { return self.excuses.note(Excuse::Resize) };
-
-        let node = self.dice_of(*first).pick(&members);
+        let members = self.members();
+        let node = self.dice_of(members[0]).pick(&members);
         self.sim.command(node, Command::Roles(roles::Command::Resize(size)));
     }
 

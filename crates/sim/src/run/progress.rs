@@ -5,7 +5,6 @@ use crate::{
     excuse::Excuse,
     goal::{Fate, Unmet},
     invariant::Instance,
-    scenario::Machine,
     system::SystemUnderTest,
 };
 use core::time::Duration;
@@ -89,23 +88,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Some(excuse)
         } else if self.is_cut_forgotten(view) {
             Some(Excuse::CutForgotten)
-        } else if self.is_unknown_to_newcomers(view) {
-            Some(Excuse::UnknownView)
         } else {
             self.goals.standstill(view, self.scenario, without_stranded).and(Some(Excuse::Stranded))
         }
-    }
-
-    /// Members with older rules send no plans, so a volunteer that observes again does not learn of its place (R4).
-    fn is_unknown_to_newcomers(&self, view: &View) -> bool {
-        let is_old = |node| self.scenario.machine(node) == Machine::Old;
-        let knows_view = |node| {
-            self.sim.disk(node).record().is_some_and(|it| it.installed.view.number >= view.number)
-        };
-
-        let members = || view.members.iter().map(|member| member.id);
-        let is_mixed = members().any(is_old) && !members().all(is_old);
-        is_mixed && members().all(|node| is_old(node) || !knows_view(node))
     }
 
     /// A member cannot install a view without the last messages of the previous one, whose quorum may be lost (V6).

@@ -20,7 +20,7 @@ use roundelay_core::{
     gossip::Neighbors,
     id::{Name, NodeId},
     roles::{self, Storage},
-    rules, stack,
+    stack,
     time::Time,
     tokenring::Mode,
 };
@@ -126,8 +126,6 @@ pub(crate) enum Machine {
     Observer,
     /// It is always a member.
     Fixed,
-    /// It is always a member, and follows the rules of a [`Node`](roundelay_core::node::Node).
-    Old,
 }
 
 impl Fleet {
@@ -142,7 +140,6 @@ impl Machine {
         match roles::storage_of(config.life) {
             Some(storage) => Self::Automatic(storage),
             None if config.group.is_none() => Self::Observer,
-            None if rules::known_to(config.life) < rules::ROLES => Self::Old,
             None => Self::Fixed,
         }
     }
@@ -162,7 +159,6 @@ impl Machine {
             Self::Automatic(_) => set_instance(config, roles::automatic(config.life, storage)),
             Self::Observer => config.group = None,
             Self::Fixed => set_instance(config, roles::fixed(config.life, storage)),
-            Self::Old => set_instance(config, rules::instance(config.life)),
         }
 
         if let Some(gossip) = &mut config.gossip {
@@ -266,7 +262,7 @@ fn draw_nodes(
     let configs = settings::configs(dice, &shape(names.len()), &names, &[]);
 
     let usual = dice.pick(&[Storage::Memory, Storage::DataDir, Storage::DataDir, Storage::Durable]);
-    let kinds = draw_machines(dice, machines, founders, usual);
+    let kinds = draw_machines(dice, machines, usual);
     let allows_snapshots = dice.named(1).chance(300);
     let late = dice.pick(&[0, 50, 2000]);
     let slow_ppm_max = dice.pick(&[0, 100, SLOW_PPM_MAX]);
@@ -322,13 +318,8 @@ fn shape(size: usize) -> GroupShape {
     }
 }
 
-/// Draws the kinds of all machines. An automatic one replaces each fixed member, as in an upgrade.
-fn draw_machines(
-    dice: &mut Dice,
-    machines: usize,
-    founders: usize,
-    usual: Storage,
-) -> Vec<Machine> {
+/// Draws the kinds of all machines. An automatic one replaces each fixed member.
+fn draw_machines(dice: &mut Dice, machines: usize, usual: Storage) -> Vec<Machine> {
     if machines == TRIO {
         return vec![Machine::Automatic(usual.max(Storage::DataDir)); 2 * machines];
     }
@@ -346,14 +337,12 @@ fn draw_machines(
     }
     if dice.chance(300) {
         for _ in 0..dice.between(1, 2) {
-            // The first of several founders waits for the others, which older rules cannot do.
-            let at = usize::from(founders > 1) + dice.index(3);
-            kinds[at] = dice.pick(&[Machine::Fixed, Machine::Old, Machine::Old]);
+            kinds[dice.index(3)] = Machine::Fixed;
         }
     }
 
     let successor = |kind: &Machine| match kind {
-        Machine::Fixed | Machine::Old => Machine::Automatic(usual),
+        Machine::Fixed => Machine::Automatic(usual),
         other => *other,
     };
     let spares: Vec<Machine> = kinds.iter().map(successor).collect();

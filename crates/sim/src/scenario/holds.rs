@@ -1,4 +1,4 @@
-//! Draws the clients that take holds, and the people who break locks and turn holds off.
+//! Draws the clients that take holds, the people who break locks, and the periods in which holds have to return.
 
 use super::{Scenario, drawing::SLOW_PPM_MAX};
 use crate::{
@@ -32,8 +32,9 @@ pub struct HoldTask {
 pub(crate) enum HoldAction {
     Use(Usage),
     Break(LockName),
-    /// Turns holds on, or off.
-    Switch(bool),
+    /// For this long, members ask their clients to return their holds (L14). Real members do so only while they are
+    /// stalled, which too few runs reach. A return has to be safe at any time, because a stall can end at any time.
+    Recall(Duration),
 }
 
 /// How a client uses a lock.
@@ -139,10 +140,9 @@ impl Scenario {
         }
 
         if dice.chance(300) {
-            let off = dice.up_to(self.fault_time);
-            let on = off + dice.up_to(self.fault_time);
-            self.add_hold_task(&mut dice, off, HoldAction::Switch(false));
-            self.add_hold_task(&mut dice, on, HoldAction::Switch(true));
+            let at = dice.up_to(self.fault_time);
+            let span = dice.up_to(self.fault_time);
+            self.add_hold_task(&mut dice, at, HoldAction::Recall(span));
         }
         self
     }

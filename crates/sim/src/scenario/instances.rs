@@ -14,7 +14,6 @@ impl Scenario {
         let drawn = draw_instance(dice);
         let instance = match Machine::of(&config) {
             Machine::Automatic(storage) => roles::automatic(drawn, storage),
-            Machine::Old if self.fleet.is_some() => rules::instance(drawn),
             _ if roles::lacks_log(config.life) => roles::fixed(drawn, roles::Storage::DataDir),
             _ => drawn,
         };

@@ -1,6 +1,6 @@
 //! Draws the changes of values. Some runs with a joined network have them.
 
-use super::{Machine, Scenario};
+use super::Scenario;
 use crate::{
     dice::Dice,
     work::{Plan, Task},
@@ -15,9 +15,8 @@ const EPOCH_MS: u64 = 1_800_000_000_000;
 impl Scenario {
     pub(super) fn draw_values(mut self) -> Self {
         let mut dice = Dice::new(self.seed ^ VALUES);
-        let has_old_machine = self.ids().any(|node| self.machine(node) == Machine::Old);
         let share = if self.fleet.is_some() { 250 } else { 500 };
-        if !self.joined || has_old_machine || !dice.chance(share) {
+        if !self.joined || !dice.chance(share) {
             return self;
         }
 

@@ -1,11 +1,10 @@
-//! The part of a driver that only a whole stack needs: it loads and saves the holds, and splits blocks.
+//! The part of a driver that only a whole stack needs: it loads and saves the holds.
 
 use super::{Clock, Event, Simulator};
 use crate::system::SystemUnderTest;
 use core::time::Duration;
 use roundelay_core::{
-    gossip::SharedTables, holds, id::NodeId, protocol::Input, recording::Header, rules, stack,
-    stack::Stack, time::Time,
+    gossip::SharedTables, holds, id::NodeId, protocol::Input, stack, stack::Stack, time::Time,
 };
 
 impl<P: SystemUnderTest> Simulator<P> {
@@ -13,7 +12,6 @@ impl<P: SystemUnderTest> Simulator<P> {
     pub(crate) fn add_stack(&mut self, config: stack::Config, clock: Clock, start: Time) {
         let node = config.name.id();
         self.add(node, self.create(config), clock, start);
-        self.slot(node).translation = split_for_old_rules;
         self.load_holds(node, start);
     }
 
@@ -48,13 +46,7 @@ impl<P: SystemUnderTest> Simulator<P> {
     }
 
     fn create(&self, config: stack::Config) -> P {
-        // A new stack would follow the current rules. With its id unchanged, it is the stack within a `Node`.
-        let mut machine = if config.life == rules::instance(config.life) {
-            P::for_replay(&Header { version: String::new(), config, seed: [0; 32], started: 0 })
-        } else {
-            P::new(config)
-        };
-
+        let mut machine = P::new(config);
         if let Some(mutation) = self.settings.hold_mutation {
             machine.omit(mutation);
         }
@@ -72,13 +64,4 @@ impl Simulator<Stack> {
     pub(crate) fn share_table(&mut self, node: NodeId, tables: &mut SharedTables) {
         self.slot(node).machine.share_table(tables);
     }
-}
-
-/// A node with earlier rules gets the messages of a block one by one, and each of them can be lost or delayed.
-fn split_for_old_rules<P: SystemUnderTest>(
-    receiver: &P,
-    message: &stack::Message,
-) -> Option<Vec<stack::Message>> {
-    let is_old = rules::known_to(receiver.node().instance()) < rules::BLOCKS;
-    (is_old && message.count() > 1).then(|| message.without_blocks())
 }

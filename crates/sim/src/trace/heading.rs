@@ -289,7 +289,7 @@ fn task_text(task: &Task) -> String {
 fn hold_task(task: &HoldTask) -> String {
     let text = match &task.action {
         HoldAction::Break(lock) => format!("break {lock}"),
-        HoldAction::Switch(is_on) => format!("turn holds {}", if *is_on { "on" } else { "off" }),
+        HoldAction::Recall(span) => format!("ask for the return of all holds for {}", Span(*span)),
         HoldAction::Use(usage) => {
             let end = match usage.habit {
                 Habit::Releases | Habit::Healthy => "release it",

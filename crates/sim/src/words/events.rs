@@ -51,7 +51,6 @@ impl Wording<'_> {
             stack::Event::Lock(event) => self.lock_event(event),
             stack::Event::Order(event) => self.order_event(event),
             stack::Event::Gossip(event) => self.gossip_event(event),
-            stack::Event::Jobs(event) => super::jobs::event(event),
             stack::Event::Scheduler(event) => super::scheduler::event(event),
             stack::Event::Holds(event) => super::holds::event(event),
             stack::Event::Roles(event) => super::roles::event(event),

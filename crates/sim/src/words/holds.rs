@@ -65,7 +65,6 @@ pub(super) fn event(event: &Event) -> String {
     match event {
         Event::Answered { ticket, answer } => format!("{} (#{ticket})", self::answer(answer)),
         Event::Save(save) => format!("begins save {} of the holds", save.number),
-        Event::JoinerWaits(name) => format!("{name} can join when all holds have ended"),
         other => lower(other),
     }
 }
@@ -76,7 +75,6 @@ fn answer(answer: &Answer) -> String {
         Answer::Renewed(results) => format!("renewal: {}", list(results.iter().map(lower), ", ")),
         Answer::Released => "released the hold".into(),
         Answer::Broken(broken) => format!("broke {} holds", broken.len()),
-        Answer::Switched { remaining } => format!("switched, {remaining} holds remain"),
         Answer::Refused(reason) => format!("refused: {}", lower(reason)),
         other => lower(other),
     }

@@ -1,6 +1,6 @@
-//! The wording of the commands, messages and events of jobs.
+//! The wording of the commands and messages of jobs that only recordings of earlier versions contain.
 
-use roundelay_core::jobs::{Answer, Command, Event, Message};
+use roundelay_core::jobs::{Command, Message};
 
 pub(super) fn command(command: &Command) -> String {
     match command {
@@ -21,14 +21,4 @@ pub(super) fn command(command: &Command) -> String {
 pub(super) fn message(Message { exchange, is_reply, records, .. }: &Message) -> String {
     let kind = if *is_reply { "job-reply" } else { "job-records" };
     format!("{kind} #{exchange}, {} records", records.len())
-}
-
-pub(super) fn event(event: &Event) -> String {
-    let Event::Answered { ticket, answer } = event else { return "updated its job records".into() };
-    match answer {
-        Answer::Started { .. } => format!("started job #{ticket}"),
-        Answer::Skipped(run) => format!("skipped job #{ticket}: {} ran it", run.call.machine),
-        Answer::Recorded => format!("recorded job #{ticket}"),
-        Answer::Refused(reason) => format!("refused job #{ticket}: {reason:?}"),
-    }
 }

@@ -41,7 +41,7 @@ impl Wording<'_> {
             stack::Message::Change(message) => self.change_message(message),
             stack::Message::Lock(message) => self.lock_message(message),
             stack::Message::Jobs(message) => super::jobs::message(message),
-            stack::Message::Scheduler(message) => super::jobs::message(&message.into()),
+            stack::Message::Scheduler(message) => super::scheduler::message(message),
             stack::Message::Holds(message) => super::holds::message(message),
             stack::Message::Roles(message) => super::roles::message(message),
             stack::Message::Holders(_) => "holders".into(),

@@ -1,6 +1,6 @@
-//! The wording of the commands and events of the scheduler.
+//! The wording of the commands, messages and events of the scheduler.
 
-use roundelay_core::scheduler::{Answer, Command, Event, Report, Skip, Timing};
+use roundelay_core::scheduler::{Answer, Command, Event, Message, Report, Skip, Timing};
 
 pub(super) fn command(command: &Command) -> String {
     match command {
@@ -25,6 +25,11 @@ pub(super) fn command(command: &Command) -> String {
         Command::Restore(jobs) => format!("restore {} job records", jobs.len()),
         other => format!("{other:?}"),
     }
+}
+
+pub(super) fn message(Message { exchange, is_reply, jobs, .. }: &Message) -> String {
+    let kind = if *is_reply { "job-reply" } else { "job-records" };
+    format!("{kind} #{exchange}, {} records", jobs.len())
 }
 
 pub(super) fn event(event: &Event) -> String {

@@ -561,7 +561,7 @@ impl Model for SmallGroup {
                 actions.push(Action::Request(node, member.requested));
             }
             actions.extend(member.next_sync().map(|input| Action::Prepare(node, input)));
-            if member.restarts < self.setup.restarts[node] && self.may_return(member) {
+            if member.restarts < self.setup.restarts[node] {
                 actions.push(Action::Restart(node));
             }
             if member.suspected < self.setup.suspects[node].len() {

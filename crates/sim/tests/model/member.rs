@@ -1,9 +1,6 @@
 //! One node with the state of its driver and its application.
 
-use super::{
-    adapter::{NOW, Setup},
-    witness::Return,
-};
+use super::adapter::{NOW, Setup};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     bootstrap, holds, multicast,
@@ -104,9 +101,7 @@ impl Member {
             input,
             &mut cx.with_mutation(setup.mutation).with_restart_mutation(setup.restart_mutation),
         );
-        if !matches!(setup.returns, Return::Downgraded(_)) {
-            crate::rules::assert_current(&self.machine);
-        }
+        crate::rules::assert_current(&self.machine);
         if rng.get_word_pos() > 0 {
             self.draws += 1;
         }

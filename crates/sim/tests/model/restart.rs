@@ -6,24 +6,13 @@ use super::{
     shared::Shared,
     witness::Return,
 };
-use roundelay_core::{
-    id::InstanceId, protocol::Input, recording::Header, rules, stack::Stack, view::Saved,
-};
+use roundelay_core::{id::InstanceId, protocol::Input, view::Saved};
 
 /// The distance between the ids of a node's instances. It exceeds the size of every group, so that
 /// all ids differ.
 const INSTANCE_STEP: u128 = 16;
 
-/// The rules of version 0.1.4, and their offset in the id of an instance.
-const EARLIER_RULES: u8 = 9;
-const RULES_SHIFT: u32 = 40;
-
 impl SmallGroup {
-    pub(crate) fn may_return(&self, member: &Member) -> bool {
-        let Return::Downgraded(is_allowed) = self.setup.returns else { return true };
-        member.saved.as_deref().is_none_or(is_allowed)
-    }
-
     /// Returns the state after a restart, with links to all nodes from `first_peer` on.
     ///
     /// Messages to and from the old instance are lost, because a handshake names both instances.
@@ -43,7 +32,6 @@ impl SmallGroup {
         match self.setup.returns {
             Return::WithDisk => {}
             Return::WithoutDisk => next.saved = None,
-            Return::Downgraded(_) => next.machine = self.with_earlier_rules(node, instance),
         }
 
         let saved = next
@@ -59,12 +47,5 @@ impl SmallGroup {
             steps.push(Action::Prepare(node, Input::LinkUp(self.ids[peer])));
         }
         self.apply(state, steps)
-    }
-
-    /// Only a replay can create a node with earlier rules.
-    fn with_earlier_rules(&self, node: usize, instance: InstanceId) -> Stack {
-        let newer = u128::from(rules::known_to(instance) - EARLIER_RULES);
-        let config = self.config(node, InstanceId(instance.0 - (newer << RULES_SHIFT)));
-        Stack::for_replay(&Header { version: String::new(), config, seed: [0; 32], started: 0 })
     }
 }

@@ -17,7 +17,6 @@ use roundelay_core::{
     roles::Absent,
     stack::{Command, Message, Timer},
     tokenring::Mode,
-    view::Record,
 };
 use roundelay_sim::invariant::Violation;
 use std::time::Duration;
@@ -36,8 +35,6 @@ const RESTARTED_VOTES: Goal = ("the restarted witness has voted", |_, state| {
 pub(crate) enum Return {
     WithDisk,
     WithoutDisk,
-    /// With the rules of version 0.1.4, if this allows it for the record.
-    Downgraded(fn(&Record) -> bool),
 }
 
 fn continues(state: &State, member: usize) -> bool {
@@ -141,17 +138,6 @@ fn restarting(how: Return) -> Setup {
     }
 }
 
-/// The first member may restart with an earlier version, while the second one decides with the witness.
-fn downgrading(is_allowed: fn(&Record) -> bool) -> Setup {
-    Setup {
-        suspects: vec![vec![], vec![0], vec![]],
-        restarts: vec![1, 0, 0],
-        returns: Return::Downgraded(is_allowed),
-        goals: vec![SECOND_CONTINUES],
-        ..locking()
-    }
-}
-
 fn violated(mutation: RestartMutation, setup: Setup) -> &'static str {
     find_violation(&format!("{mutation:?}"), &Setup { restart_mutation: Some(mutation), ..setup })
 }
@@ -187,14 +173,6 @@ fn new_disk_is_no_witness() {
     explore("witness, replaced after its vote", &setup, 9);
 
     assert_eq!(violated(RestartMutation::NewDiskWitnesses, setup), "one_chain");
-}
-
-#[test]
-fn earlier_version_refuses_a_member_beside_a_witness() {
-    let setup = downgrading(|record| !change::depends_on_witness(record));
-    explore("witness, a member is downgraded", &setup, 10);
-
-    assert_eq!(find_violation("any downgrade", &downgrading(|_| true)), "two_of_three");
 }
 
 #[test]

@@ -18,8 +18,8 @@ const RANDOM: [(Mutation, &str); 7] = [
     (Mutation::NewcomerExpires, "hold_exclusion"),
 ];
 
-/// The others need a rare coincidence, or an earlier version. `stack/tests/holds/rules.rs` in the core has a script for each.
-const SCRIPTED: [Mutation; 11] = [
+/// The others need a rare coincidence. `stack/tests/holds/rules.rs` in the core has a script for each.
+const SCRIPTED: [Mutation; 9] = [
     Mutation::TakenWithoutGuard,
     Mutation::ChangedByMajority,
     Mutation::RenewedByMajority,
@@ -27,8 +27,6 @@ const SCRIPTED: [Mutation; 11] = [
     Mutation::AnyView,
     Mutation::WedgedReplies,
     Mutation::RepliesBeforeSave,
-    Mutation::TakenBesideOld,
-    Mutation::AdmitsOld,
     Mutation::TrustsOwnDisk,
     Mutation::ReturnsClosed,
 ];

@@ -4,34 +4,26 @@ use crate::{
     goal::{BALANCED, FILLED, PLAN_KNOWN, RETIRED, Unmet},
     places,
     run::Run,
-    scenario::Machine,
     system::SystemUnderTest,
 };
 use roundelay_core::{
     id::NodeId,
     roles::{self, Plan, Voter},
-    rules,
 };
 
 impl<P: SystemUnderTest> Run<'_, P> {
     /// Lists what is wrong with the roles of a fleet.
     pub(in crate::run) fn unmet_roles(&self) -> Vec<Unmet> {
-        if self.scenario.fleet.is_none() {
+        if self.scenario.fleet.is_none() || self.members().is_empty() {
             return Vec::new();
         }
 
         let mut unmet = self.unmet_places();
-        let Some(plan) = self.newest_plan() else {
-            let mut members = self.members().into_iter();
-            if members.any(|node| self.scenario.machine(node) != Machine::Old) {
-                unmet.push(PLAN_KNOWN.unmet("no member has the plan of its view".into()));
-            }
-            return unmet;
-        };
+        let Some(plan) = self.newest_plan() else { return unmet };
 
         for (node, machine) in self.sim.running() {
             let known = machine.node().plan().map_or(0, |known| known.view);
-            if known != plan.view && self.scenario.machine(node) != Machine::Old {
+            if known != plan.view {
                 let name = self.scenario.name(node);
                 let what = format!("{name} has the plan of view {known}, not {}", plan.view);
                 unmet.push(PLAN_KNOWN.unmet(what));
@@ -50,9 +42,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         unmet
     }
 
-    /// Lists a free place that an observer could take, or a member that should retire.
+    /// Lists a missing plan, a free place that an observer could take, or a member that should retire.
     pub(super) fn unmet_places(&self) -> Vec<Unmet> {
-        let Some(plan) = self.newest_plan() else { return self.unmet_among_old_members() };
+        let Some(plan) = self.newest_plan() else {
+            return vec![PLAN_KNOWN.unmet("no member has the plan of its view".into())];
+        };
+
         let members = plan.voters.len();
         let places = places::count(plan);
         let state = || format!("view {} has {members} members in {places} places", plan.view);
@@ -69,22 +64,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
     }
 
-    /// Members with older rules send no plans, but must not stay too few beside an observer.
-    fn unmet_among_old_members(&self) -> Vec<Unmet> {
-        let is_suitable = |(_, machine): &(NodeId, &P)| {
-            let node = machine.node();
-            node.plan().is_some_and(|plan| places::suit(plan, node.instance()))
-        };
-
-        let is_small = self.newest_view().is_some_and(|view| view.len() < roles::SIZE_MIN);
-        let suitable = self.sim.running().find(is_suitable).filter(|_| is_small);
-        let name = suitable.map(|(node, _)| self.scenario.name(node));
-        name.map(|name| FILLED.unmet(format!("{name} does not join the older members")))
-            .into_iter()
-            .collect()
-    }
-
-    /// Returns the plan of the newest view, unless all its members have older rules.
+    /// Returns the plan of the newest view, if one of its members has it.
     pub(super) fn newest_plan(&self) -> Option<&Plan> {
         let number = self.newest_view()?.number;
 
@@ -111,7 +91,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 }
 
-/// Whether a group with a size and only new members has an automatic member with less storage than it needs, or with two more members in its
+/// Whether a group with a size has an automatic member with less storage than it needs, or with two more members in its
 /// zone than the candidate.
 fn improves(plan: &Plan, candidate: &Voter) -> bool {
     let in_zone_of = |voter: &Voter| plan.voters.iter().filter(|it| it.zone == voter.zone).count();
@@ -120,12 +100,7 @@ fn improves(plan: &Plan, candidate: &Voter) -> bool {
     };
 
     let mut automatic = plan.voters.iter().filter(|it| roles::storage_of(it.instance).is_some());
-    plan.size.is_some() && count_new(plan) == plan.voters.len() && automatic.any(is_worse)
-}
-
-/// Counts the members that know roles.
-fn count_new(plan: &Plan) -> usize {
-    plan.voters.iter().filter(|voter| rules::known_to(voter.instance) >= rules::ROLES).count()
+    plan.size.is_some() && automatic.any(is_worse)
 }
 
 #[cfg(test)]

@@ -90,24 +90,12 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.newest_plan().is_some_and(|plan| plan.size == Some(size))
     }
 
-    fn check_size(&mut self, size: usize) -> Outcome {
-        let is_kept = self.has_size(size);
-        if !is_kept && self.may_forget_size() {
-            return self.skip(Excuse::SizeBesideOldMember);
-        }
-        self.ensure(RESIZED, "the group has lost its size", is_kept)
-    }
-
-    /// A proposer with older rules drops the size, and the other nodes remember it only until they restart (R2).
-    fn may_forget_size(&self) -> bool {
-        self.scenario.ids().any(|node| self.scenario.machine(node) == Machine::Old)
+    fn check_size(&self, size: usize) -> Outcome {
+        self.ensure(RESIZED, "the group has lost its size", self.has_size(size))
     }
 
     /// Changes the size while the members have work, and the network is unreliable.
     fn resize_under_load(&mut self, size: usize, dice: &mut Dice) -> Outcome {
-        if self.newest_plan().is_none() {
-            return self.skip(Excuse::Resize);
-        }
         if self.has_size(size) {
             return Ok(());
         }
@@ -158,9 +146,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let before = self.view_number();
         crash_for(self, REPLACEMENT_TIME)?;
         let is_stable = self.view_number() <= before + 2 && !self.members().contains(&looping);
-        if !is_stable && self.may_forget_size() {
-            return self.skip(Excuse::SizeBesideOldMember);
-        }
         self.ensure(STABLE, "the views change beside a crash loop", is_stable)
     }
 
@@ -171,23 +156,13 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let members = self.members();
-        let leave = |run: &mut Self, dice: &mut Dice| {
+        self.keeping_state(dice, |run, dice| {
             run.add_work(dice);
             run.pass(dice.up_to(ms(1000)))?;
             for node in &members {
                 run.leave(*node);
             }
-            run.await_exit(&members)
-        };
-
-        if self.has_old_machine() {
-            self.excuses.note(Excuse::StopBesideOldMember);
-            leave(self, dice)?;
-            return self.restart_after_stop(&members);
-        }
-
-        self.keeping_state(dice, |run, dice| {
-            leave(run, dice)?;
+            run.await_exit(&members)?;
             run.await_working_group()
         })
     }
@@ -293,11 +268,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         incident: impl FnOnce(&mut Self, &mut Dice) -> Outcome,
     ) -> Outcome {
         self.run_job()?;
-        if self.has_old_machine() {
-            self.excuses.note(Excuse::NoHolder);
-        } else {
-            self.add_holder(dice)?;
-        }
+        self.add_holder(dice)?;
 
         let before = self.oldest_job_record();
         incident(self, dice)?;
@@ -307,7 +278,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
         // A renewal that the incident has lost would show within one time to live.
         self.pass(holds::default_ttl(self.scenario.lease()))?;
-        self.clients.counts().outlasted += u64::from(self.clients.count_healthy().1 > 0);
+        self.clients.counts().outlasted += u64::from(self.clients.count_healthy_holders() > 0);
         self.clients.dismiss(self.sim.now());
         Ok(())
     }
@@ -331,26 +302,20 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let lock = (LockName::new("alone").expect("a short name"), Access::Exclusive);
         let usage = Usage::healthy(dice, lock, lease);
 
-        // The first part of the run may have turned holds off.
         self.clients.protect_holders(true);
-        for action in [HoldAction::Switch(true), HoldAction::Use(usage)] {
-            let task = HoldTask { at: Duration::ZERO, seed: dice.number(), action };
-            self.clients.add(task, self.sim.now());
-        }
+        let task =
+            HoldTask { at: Duration::ZERO, seed: dice.number(), action: HoldAction::Use(usage) };
+        self.clients.add(task, self.sim.now());
         self.expect(HOLD_ANSWERED, "a client gets no hold", |run| {
-            run.clients.count_healthy().1 == 1
+            run.clients.count_healthy_holders() == 1
         })
     }
 
     /// Returns the number of the last run of the job, at the member that knows the least.
     fn oldest_job_record(&self) -> Option<u64> {
         let last_run = |node: NodeId| {
-            let stack = self.sim.machine(node)?.node();
-            let record = match stack.scheduler() {
-                Some(scheduler) => scheduler.job(&cron::lock()).to_record(),
-                None => stack.jobs()?.records().find(|record| record.lock == cron::lock())?.clone(),
-            };
-            Some(record.last?.number)
+            let job = self.sim.machine(node)?.node().scheduler()?.job(&cron::lock());
+            Some(job.last()?.run.number)
         };
         self.members().into_iter().map(last_run).min().flatten()
     }
@@ -376,10 +341,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn skip(&mut self, incident: Excuse) -> Outcome {
         self.excuses.note(incident);
         Ok(())
-    }
-
-    pub(super) fn has_old_machine(&self) -> bool {
-        self.sim.running().any(|(node, _)| self.scenario.machine(node) == Machine::Old)
     }
 
     /// Whether the storage of the group stays the same, whichever member dies.

@@ -8,8 +8,8 @@ use crate::{
     goal::{CONTINUES, ONE_VIEW, REDUNDANT, STOPS_TOGETHER},
     network::{Rule, Verdict},
     places,
-    run::{Failure, Run, progress::STANDSTILL_TIME},
-    scenario::{Machine, Shutdown},
+    run::{Failure, Run},
+    scenario::Shutdown,
     system::SystemUnderTest,
 };
 use roundelay_core::{
@@ -37,22 +37,15 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let size = self.newest_plan().and_then(|plan| plan.size).unwrap_or(0).min(leavers.len());
         leavers.truncate(candidates.len().min(3));
 
-        let leave = |run: &mut Self, dice: &mut Dice| {
+        self.keeping_state(dice, |run, dice| {
             run.add_work(dice);
             for node in &leavers {
                 run.leave(*node);
                 run.pass(dice.up_to(ms(500)))?;
             }
             run.await_exit(&leavers)
-        };
+        })?;
 
-        if self.has_old_machine() {
-            self.excuses.note(Excuse::StopBesideOldMember);
-            leave(self, dice)?;
-            return self.restart_after_stop(&leavers);
-        }
-
-        self.keeping_state(dice, leave)?;
         let is_redundant = self.goals.views_since(first).all(|view| view.len() >= size);
         if !is_redundant && self.has_outgrown(&candidates, first, size) {
             return self.skip(Excuse::StorageRose);
@@ -93,7 +86,6 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let machines = dice.shuffled(self.running().into_iter().map(|who| who.node));
-        let has_old_machine = self.has_old_machine();
         let first = self.view_number();
         self.send_last_messages();
 
@@ -104,21 +96,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let last = self.last_saved_view();
-        if shutdown != Shutdown::PowerFailure && has_old_machine {
-            self.excuses.note(Excuse::StopBesideOldMember);
-        } else if shutdown != Shutdown::PowerFailure {
+        if shutdown != Shutdown::PowerFailure {
             self.check_storage(shutdown, first, &last)?;
         }
 
         // Members without disks have lost their data, so the others may be too few.
-        let needs_all = self.has_old_member(&last)
-            && last.members.iter().any(|member| !self.has_disk(member.id));
-        if needs_all || 2 * self.stopped_disks(&last).len() <= last.len() {
+        if 2 * self.stopped_disks(&last).len() <= last.len() {
             return self.restart_after_stop(&machines);
         }
 
         self.restart_majority(&last, &machines, dice)?;
-        if shutdown == Shutdown::Together && !has_old_machine {
+        if shutdown == Shutdown::Together {
             let mut disks = members.iter().filter(|node| self.has_disk(**node));
             let is_whole = disks.all(|node| last.position(*node).is_some());
             self.ensure(STOPS_TOGETHER, "members that stop together leave their view", is_whole)?;
@@ -147,7 +135,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Starts machines that have stopped. The group must continue, unless it depends on some without disks.
-    pub(super) fn restart_after_stop(&mut self, machines: &[NodeId]) -> Outcome {
+    fn restart_after_stop(&mut self, machines: &[NodeId]) -> Outcome {
         self.restart_all(machines);
         self.standstill = self.reach_goals(Self::explain_standstill)?;
         Ok(())
@@ -159,7 +147,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         machines: &mut Vec<NodeId>,
         dice: &mut Dice,
     ) -> Outcome {
-        if !self.all_have_disks() || self.has_old_machine() || self.members().len() < 2 {
+        if !self.all_have_disks() || self.members().len() < 2 {
             return self.skip(Excuse::LastMemberLoss);
         }
 
@@ -199,15 +187,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         }
 
         let continues = |run: &Self| run.view_number() > last.number;
-        if !self.wait_for(STANDSTILL_TIME, continues)? && self.has_old_member(last) {
-            self.excuses.note(Excuse::WaitBesideOldMember);
-            self.restart_all(machines);
-        }
         self.expect(CONTINUES, "a majority of the disks does not continue", continues)
-    }
-
-    fn has_old_member(&self, view: &View) -> bool {
-        view.members.iter().any(|member| self.scenario.machine(member.id) == Machine::Old)
     }
 
     fn restart_all(&mut self, machines: &[NodeId]) {

@@ -6,7 +6,7 @@
 use super::{Failure, Operator, PAUSE_MAX};
 use crate::{
     dice::ms,
-    goal::{Goal, HOLD_ANSWERED, HOLD_EXPIRES, HOLDS_RETURN, ONE_VIEW},
+    goal::{Goal, HOLD_ANSWERED, HOLD_EXPIRES, ONE_VIEW},
     network::{Partition, Rule, Shape},
     scenario::{Habit, HoldAction, HoldTask, Usage},
     sim::Disk,
@@ -33,8 +33,6 @@ const ENDLESS_TTL: Duration = Duration::from_hours(24);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Incident {
-    /// Holds are turned off, and on again.
-    Switch,
     /// A member restarts quickly.
     Restart,
     /// All members lose power for a moment.
@@ -62,10 +60,9 @@ impl Incident {
     fn possible(members: usize) -> &'static [Self] {
         use Incident::{
             Crash, Force, Freeze, Leave, LinkFailure, PowerCut, Restart, Restore,
-            RestoreInPowerCut, Switch, Updates,
+            RestoreInPowerCut, Updates,
         };
         const ALL: &[Incident] = &[
-            Switch,
             Restart,
             PowerCut,
             Leave,
@@ -79,8 +76,8 @@ impl Incident {
         ];
 
         match members {
-            1 => &ALL[..3],
-            2 => &ALL[..5],
+            1 => &ALL[..2],
+            2 => &ALL[..4],
             _ => ALL,
         }
     }
@@ -92,8 +89,6 @@ impl Incident {
 
 impl<P: SystemUnderTest> Operator<'_, '_, P> {
     pub(in crate::run) fn drill(mut self) -> Result<(), Failure> {
-        // The first part of the run may have turned holds off.
-        self.add_task(Duration::ZERO, HoldAction::Switch(true));
         self.expect_no_holds()?;
 
         for _ in 0..2 {
@@ -133,23 +128,19 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
 
         self.clients.protect_holders(incident.spares_holders());
         let locks = self.add_healthy_clients();
-        let healthy = locks.len();
         self.expect(HOLD_ANSWERED, "a client gets no hold", |this| {
-            this.clients.count_healthy().1 == healthy
+            this.clients.count_healthy_holders() == locks.len()
         })?;
 
         // Rivals wait for the healthy clients, and some may have holds beside them.
-        self.add_rivals(
-            &locks[..if incident == Incident::Switch { 1 } else { healthy }],
-            PAUSE_MAX,
-        );
+        self.add_rivals(&locks, PAUSE_MAX);
         let longest = self.dice.pick(&[Duration::ZERO, ms(3000), ms(3000)]);
         self.pass(Duration::ZERO, longest)?;
-        if incident.spares_holders() && incident != Incident::Switch {
+        if incident.spares_holders() {
             self.begin_long_holds()?;
         }
 
-        self.cause(incident, node, backup, healthy)?;
+        self.cause(incident, node, backup)?;
         self.expect(
             ONE_VIEW,
             &format!("the group is not whole after {incident:?}"),
@@ -166,15 +157,8 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
         self.expect_no_holds()
     }
 
-    fn cause(
-        &mut self,
-        incident: Incident,
-        node: NodeId,
-        backup: Disk,
-        healthy: usize,
-    ) -> Result<(), Failure> {
+    fn cause(&mut self, incident: Incident, node: NodeId, backup: Disk) -> Result<(), Failure> {
         match incident {
-            Incident::Switch => return self.switch_off_and_on(healthy),
             Incident::PowerCut => return self.cut_power(None),
             Incident::RestoreInPowerCut => return self.cut_power(Some((node, backup))),
             Incident::Force => return self.lose_all_but(node),
@@ -206,20 +190,6 @@ impl<P: SystemUnderTest> Operator<'_, '_, P> {
         };
         self.restart(node, disk);
         Ok(())
-    }
-
-    /// Running clients must return their holds without stopping, and take new ones later (L14).
-    fn switch_off_and_on(&mut self, healthy: usize) -> Result<(), Failure> {
-        self.add_task(Duration::ZERO, HoldAction::Switch(false));
-        self.expect(HOLDS_RETURN, "holds are off, but not all have returned", |this| {
-            let mut tables = this.sim.running().filter_map(|(_, machine)| machine.node().holds());
-            tables.all(|holds| holds.count() == 0) && this.clients.count_healthy().0 == healthy
-        })?;
-
-        self.add_task(Duration::ZERO, HoldAction::Switch(true));
-        self.expect(HOLDS_RETURN, "holds are on again, but a client gets none", |this| {
-            this.clients.count_healthy().1 == healthy
-        })
     }
 
     /// Lets the next incident meet some takes. No hold may stay that its client does not know (L16).

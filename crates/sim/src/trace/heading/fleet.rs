@@ -16,7 +16,6 @@ pub(super) fn settings(scenario: &Scenario, fleet: &Fleet) -> Vec<String> {
             Machine::Automatic(storage) => format!("automatic, with {}", lower(&storage)),
             Machine::Observer => "an observer".into(),
             Machine::Fixed => "a fixed member".into(),
-            Machine::Old => "a member with older rules".into(),
         };
         let zone = fleet.zones.get(&node.id()).map(|zone| format!(", in zone {zone}"));
         let (name, zone) = (&node.config.name, zone.unwrap_or_default());
