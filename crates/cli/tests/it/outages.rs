@@ -21,7 +21,8 @@ const CALLS: [(&str, &str); 9] = [
 ];
 
 /// The other commands that are safe to repeat.
-const REPEATED: [(&str, &str); 3] = [("top --once", "web"), ("resize", "members"), ("holds", "on")];
+const REPEATED: [(&str, &str); 3] =
+    [("top --once", "web"), ("resize", "members"), ("holds", "the group stores")];
 
 /// An agent, and the group around it.
 struct Walk {
