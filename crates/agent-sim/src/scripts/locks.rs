@@ -101,27 +101,38 @@ fn undecided_renewals_do_not_extend_a_lock() {
 /// While a view change waits for a transfer, a hold returns to an ordinary lock. Afterwards it becomes a hold again.
 #[test]
 fn holder_keeps_its_name_and_fence_while_its_hold_returns() {
-    on_fleet(Setup::of(5), |fleet| {
-        let service = start_service(fleet, 3, |lock| lock, Duration::ZERO);
-        let first = only_holder(fleet);
+    const MEMBER: usize = 3;
+    const OBSERVER: usize = 5;
 
-        fleet.throttle(0, 100_000);
-        fleet.spawn(0, async { connect().await.send(vec![7; 900_000]).await });
-        fleet.wait(secs(3));
-        fleet.kill(4);
+    for at in [MEMBER, OBSERVER] {
+        on_fleet(Setup { observers: 1, ..Setup::of(5) }, |fleet| {
+            // The observer has to use a member that stays healthy.
+            fleet.cut_link(OBSERVER, 0);
+            fleet.cut_link(OBSERVER, 4);
+            fleet.wait(secs(10));
 
-        let mut is_hold = Vec::new();
-        for _ in 0..80 {
-            let holder = only_holder(fleet);
-            assert_eq!((&holder.member, holder.fence), (&first.member, first.fence));
-            is_hold.push(holder.expires_ms.is_some());
-            fleet.wait(millis(500));
-        }
+            let service = start_service(fleet, at, |lock| lock, Duration::ZERO);
+            let first = only_holder(fleet);
+            assert_eq!(first.member, fleet.name(at));
 
-        is_hold.dedup();
-        assert_eq!(is_hold, [true, false, true]);
-        assert!(service.is_running());
-    });
+            fleet.throttle(0, 100_000);
+            fleet.spawn(0, async { connect().await.send(vec![7; 2_500_000]).await });
+            fleet.wait(secs(3));
+            fleet.kill(4);
+
+            let mut is_hold = Vec::new();
+            for _ in 0..80 {
+                let holder = only_holder(fleet);
+                assert_eq!((&holder.member, holder.fence), (&first.member, first.fence));
+                is_hold.push(holder.expires_ms.is_some());
+                fleet.wait(millis(500));
+            }
+
+            is_hold.dedup();
+            assert_eq!(is_hold, [true, false, true]);
+            assert!(service.is_running());
+        });
+    }
 }
 
 fn only_holder(fleet: &mut Fleet) -> v1::LockHolder {
