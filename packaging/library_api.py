@@ -135,7 +135,7 @@ class Scope:
 
     crate: Crate
     paths: dict[Definition, str]
-    #: The methods, constants and variants that are gone on purpose.
+    #: The items that are gone on purpose, as `Type::name`, or `Type.field`.
     breaks: frozenset[str]
     #: Replacements for type parameters and lifetimes. `'_` stands for all elided lifetimes.
     names: dict[str, str] = field(default_factory=dict)
@@ -308,6 +308,8 @@ def check_fields(scope: Scope, path: str, item: Json, kind: Json | str) -> Itera
         yield f"let _ = |{arguments}| -> It {{ {path}{values} }};"
         return
     for name in (it["name"] for it in items if scope.crate.is_released(it)):
+        if f"{path}.{name}" in scope.breaks:
+            continue
         each = fields[name]
         yield f"let _ = |it: &mut It, new: {each}| if let {path} {{ {name}: old, .. }} = it {{ *old = new }};"
 
@@ -317,7 +319,7 @@ def check_variants(scope: Scope, path: str, item: Json) -> Iterator[str]:
     variants = [each for each in released if f"{path}::{each['name']}" not in scope.breaks]
     for each in filter(scope.crate.is_released, variants):
         yield from check_fields(scope, f"It::{each['name']}", each, each["inner"]["variant"]["kind"])
-    if is_exhaustive(item) and variants == released:
+    if is_exhaustive(item):
         patterns = " | ".join(f"It::{each['name']} {{ .. }}" for each in variants)
         yield f"let _ = |it: It| match it {{ {patterns} => {{}} }};"
 
@@ -446,7 +448,8 @@ def read_breaks(commit: str, crate: str) -> frozenset[str]:
 
 
 def check_breaks(breaks: frozenset[str]) -> str:
-    items = (item.rpartition("::") for item in sorted(breaks))
+    """Checks that the listed items are gone. No trait can supply a field, so those have no check."""
+    items = (item.rpartition("::") for item in sorted(breaks) if "." not in item)
     checks = "".join(BREAK.format(owner=owner, name=name) for owner, _, name in items)
     return BREAKS.format(checks=checks) if checks else ""
 

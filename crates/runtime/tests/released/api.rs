@@ -258,11 +258,10 @@ fn roundelay__LockError() where roundelay::LockError: Clone + Eq + From<std::con
     let _: It = It::TooMany;
     let _: It = It::FencesUsedUp;
     let _ = |asked: roundelay::Access, used: _| -> It { It::OtherKind { asked, used } };
-    let _ = |member: roundelay::Name| -> It { It::OldMember { member } };
     let _ = |a0: _| -> It { It::BadName(a0) };
     let _: It = It::NoSuchPermits;
     let _: It = It::Stopped;
-    let _ = |it: It| match it { It::NotStarted { .. } | It::NoLock { .. } | It::NotAvailable { .. } | It::Leaving { .. } | It::TooMany { .. } | It::FencesUsedUp { .. } | It::OtherKind { .. } | It::OldMember { .. } | It::BadName { .. } | It::NoSuchPermits { .. } | It::Stopped { .. } => {} };
+    let _ = |it: It| match it { It::NotStarted { .. } | It::NoLock { .. } | It::NotAvailable { .. } | It::Leaving { .. } | It::TooMany { .. } | It::FencesUsedUp { .. } | It::OtherKind { .. } | It::BadName { .. } | It::NoSuchPermits { .. } | It::Stopped { .. } => {} };
 }
 
 fn roundelay__LockName() where roundelay::LockName: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + TryFrom<String, Error = &'static str> + Unpin + std::fmt::Debug + std::fmt::Display + std::hash::Hash {
@@ -337,7 +336,6 @@ async fn roundelay__Node__unconfirmed(a0: &roundelay::Node) -> usize { is_send(r
 async fn roundelay__Node__unconfirmed_span(a0: &roundelay::Node) -> Option<std::ops::Range<u64>> { is_send(roundelay::Node::unconfirmed_span(a0)).await }
 async fn roundelay__Node__settled_rumors(a0: &roundelay::Node) { let _: Vec<(_, u64)> = is_send(roundelay::Node::settled_rumors(a0)).await; }
 async fn roundelay__Node__former_members(a0: &roundelay::Node) { let _: Vec<_> = is_send(roundelay::Node::former_members(a0)).await; }
-async fn roundelay__Node__node_without_stamps(a0: &roundelay::Node) -> Option<roundelay::Name> { is_send(roundelay::Node::node_without_stamps(a0)).await }
 fn roundelay__Node__subscribe(a0: &roundelay::Node, a1: roundelay::Topic) -> roundelay::Rumors { roundelay::Node::subscribe(a0, a1) }
 fn roundelay__Node__subscribe_to(a0: &roundelay::Node, a1: &str) -> Result<roundelay::Rumors, roundelay::TopicError> { roundelay::Node::subscribe_to(a0, a1) }
 fn roundelay__Node__subscribe_all(a0: &roundelay::Node) -> roundelay::Rumors { roundelay::Node::subscribe_all(a0) }
@@ -357,7 +355,6 @@ async fn roundelay__Node__unlock<N>(a0: &roundelay::Node, a1: N, a2: roundelay::
 async fn roundelay__Node__end_hold<N>(a0: &roundelay::Node, a1: N, a2: roundelay::holds::HoldId) -> Result<(), roundelay::holds::HoldError> where N: TryInto<roundelay::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::end_hold(a0, a1, a2)).await }
 async fn roundelay__Node__break_lock<N>(a0: &roundelay::Node, a1: N, a2: roundelay::holds::Note) -> Result<Vec<roundelay::holds::Hold>, roundelay::holds::HoldError> where N: TryInto<roundelay::LockName, Error: Into<roundelay::holds::HoldError>>, N: Send { is_send(roundelay::Node::break_lock(a0, a1, a2)).await }
 async fn roundelay__Node__break_holders(a0: &roundelay::Node, a1: roundelay::LockName, a2: Vec<u64>, a3: roundelay::holds::Note) -> Result<Vec<roundelay::holds::Hold>, roundelay::holds::HoldError> { is_send(roundelay::Node::break_holders(a0, a1, a2, a3)).await }
-async fn roundelay__Node__switch_holds(a0: &roundelay::Node, a1: bool) -> Result<u64, roundelay::holds::HoldError> { is_send(roundelay::Node::switch_holds(a0, a1)).await }
 async fn roundelay__Node__return_hold(a0: &roundelay::Node, a1: roundelay::LockName, a2: roundelay::holds::HoldId) -> Result<roundelay::Guard, roundelay::holds::HoldError> { is_send(roundelay::Node::return_hold(a0, a1, a2)).await }
 fn roundelay__Node__job_call(a0: &roundelay::Node, a1: std::time::Duration) -> roundelay::jobs::Call { roundelay::Node::job_call(a0, a1) }
 async fn roundelay__Node__jobs(a0: &roundelay::Node) -> Vec<roundelay::jobs::Record> { is_send(roundelay::Node::jobs(a0)).await }
@@ -704,8 +701,6 @@ fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq +
     type It = roundelay::holds::HoldError;
     let _: It = It::Stopped;
     let _: It = It::Outside;
-    let _ = |a0: roundelay::Name| -> It { It::OldMember(a0) };
-    let _: It = It::Off;
     let _: It = It::Stalled;
     let _ = |a0: roundelay::Name| -> It { It::NoDisk(a0) };
     let _: It = It::TooMany;
@@ -713,7 +708,6 @@ fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq +
     let _: It = It::Unknown;
     let _ = |a0: roundelay::LockName| -> It { It::OtherLock(a0) };
     let _ = |a0: roundelay::Name| -> It { It::Running(a0) };
-    let _ = |a0: roundelay::LockName| -> It { It::Detached(a0) };
     let _ = |a0: roundelay::holds::Note| -> It { It::Broken(a0) };
     let _: It = It::BadTtl;
     let _ = |a0: _| -> It { It::BadName(a0) };
@@ -805,7 +799,6 @@ fn roundelay__jobs__Call() where roundelay::jobs::Call: Clone + Eq + Ord + Parti
     let _ = |machine: roundelay::Name, time_ms: u64, period_ms: u64| -> It { roundelay::jobs::Call { machine, time_ms, period_ms } };
 }
 fn roundelay__jobs__Call__next_due_ms(a0: &roundelay::jobs::Call) -> u64 { roundelay::jobs::Call::next_due_ms(a0) }
-fn roundelay__jobs__Call__is_due_after(a0: &roundelay::jobs::Call, a1: u64) -> bool { roundelay::jobs::Call::is_due_after(a0, a1) }
 
 fn roundelay__jobs__Cause() where roundelay::jobs::Cause: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::jobs::Cause;
@@ -887,7 +880,6 @@ fn roundelay__jobs__JobError() where roundelay::jobs::JobError: Clone + Eq + Par
     type It = roundelay::jobs::JobError;
     let _: It = It::Lost;
     let _: It = It::NotExclusive;
-    let _ = |a0: roundelay::Name| -> It { It::OldMember(a0) };
     let _: It = It::TooLate;
     let _: It = It::TooMany;
     let _ = |a0: roundelay::LockName| -> It { It::OtherLock(a0) };
@@ -1015,7 +1007,6 @@ fn roundelay__roles__Plan() where roundelay::roles::Plan: Clone + Eq + PartialEq
     let _ = |it: &mut It, new: u64| if let roundelay::roles::Plan { view: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<usize>| if let roundelay::roles::Plan { size: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Vec<roundelay::roles::Voter>| if let roundelay::roles::Plan { voters: old, .. } = it { *old = new };
-    let _ = |it: &mut It, new: u64| if let roundelay::roles::Plan { size_age: old, .. } = it { *old = new };
 }
 fn roundelay__roles__Plan__new(a0: u64, a1: u64, a2: u64, a3: Option<usize>, a4: Vec<roundelay::roles::Voter>) -> roundelay::roles::Plan { roundelay::roles::Plan::new(a0, a1, a2, a3, a4) }
 fn roundelay__roles__Plan__places(a0: &roundelay::roles::Plan) -> usize { roundelay::roles::Plan::places(a0) }
@@ -1033,7 +1024,6 @@ fn roundelay__roles__ResizeError() where roundelay::roles::ResizeError: Clone + 
     let _ = |a0: usize| -> It { It::Size(a0) };
     let _: It = It::Outside;
     let _: It = It::Closed;
-    let _ = |a0: roundelay::Name| -> It { It::OldMember(a0) };
     let _: It = It::NoQuorum;
     let _: It = It::TimedOut;
     let _: It = It::Stopped;
@@ -1103,3 +1093,55 @@ const fn roundelay__values__Version__new(a0: u64, a1: u64) -> roundelay::values:
 const fn roundelay__values__Version__counter(a0: roundelay::values::Version) -> u64 { roundelay::values::Version::counter(a0) }
 const fn roundelay__values__Version__writer(a0: roundelay::values::Version) -> u64 { roundelay::values::Version::writer(a0) }
 const fn roundelay__values__Version__to_number(a0: roundelay::values::Version) -> u128 { roundelay::values::Version::to_number(a0) }
+
+struct Gone;
+fn is_gone<T>(_: T) -> bool { std::any::type_name::<T>() == std::any::type_name::<Gone>() }
+
+#[test]
+fn listed_breaks_are_breaks() {
+    {
+        trait Fallback { const OldMember: Gone = Gone; }
+        impl Fallback for roundelay::LockError {}
+        assert!(is_gone(roundelay::LockError::OldMember), "roundelay::LockError::OldMember exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const node_without_stamps: Gone = Gone; }
+        impl Fallback for roundelay::Node {}
+        assert!(is_gone(roundelay::Node::node_without_stamps), "roundelay::Node::node_without_stamps exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const switch_holds: Gone = Gone; }
+        impl Fallback for roundelay::Node {}
+        assert!(is_gone(roundelay::Node::switch_holds), "roundelay::Node::switch_holds exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const Detached: Gone = Gone; }
+        impl Fallback for roundelay::holds::HoldError {}
+        assert!(is_gone(roundelay::holds::HoldError::Detached), "roundelay::holds::HoldError::Detached exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const Off: Gone = Gone; }
+        impl Fallback for roundelay::holds::HoldError {}
+        assert!(is_gone(roundelay::holds::HoldError::Off), "roundelay::holds::HoldError::Off exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const OldMember: Gone = Gone; }
+        impl Fallback for roundelay::holds::HoldError {}
+        assert!(is_gone(roundelay::holds::HoldError::OldMember), "roundelay::holds::HoldError::OldMember exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const is_due_after: Gone = Gone; }
+        impl Fallback for roundelay::jobs::Call {}
+        assert!(is_gone(roundelay::jobs::Call::is_due_after), "roundelay::jobs::Call::is_due_after exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const OldMember: Gone = Gone; }
+        impl Fallback for roundelay::jobs::JobError {}
+        assert!(is_gone(roundelay::jobs::JobError::OldMember), "roundelay::jobs::JobError::OldMember exists; remove it from breaks.toml");
+    }
+    {
+        trait Fallback { const OldMember: Gone = Gone; }
+        impl Fallback for roundelay::roles::ResizeError {}
+        assert!(is_gone(roundelay::roles::ResizeError::OldMember), "roundelay::roles::ResizeError::OldMember exists; remove it from breaks.toml");
+    }
+}

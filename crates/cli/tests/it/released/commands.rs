@@ -116,7 +116,15 @@ impl Command {
         let new: Vec<String> = now_flags.difference(&flags).cloned().collect();
         let new = new.into_iter().map(|flag| format!("{flag} must be given now:"));
         let count = (now_values != values).then(|| format!("takes other arguments now, {now:?}:"));
-        new.chain(count)
+
+        let optional = |usage: &str| {
+            let arguments = Regex::new(r"\[[A-Z_]+\]").unwrap();
+            arguments.find_iter(&usage.replace("[OPTIONS]", "")).count()
+        };
+        let has_fewer = optional(now) < optional(&self.usage);
+        let fewer = has_fewer.then(|| "removed: an optional argument of".to_owned());
+
+        new.chain(count).chain(fewer)
     }
 }
 
