@@ -37,10 +37,12 @@ fn hold(group: &Group, agent: usize) -> Process {
     holder
 }
 
+/// A restarted agent would grant nothing for some seconds anyway, so this also checks that it has no majority.
 #[track_caller]
 fn assert_grants_nothing(group: &Group, agent: usize) {
     let ended = group.run(agent, "lock nightly --timeout 2s -- echo ran");
     assert_eq!(ended.stdout, "", "{ended:?}");
+    assert_eq!(group.json(agent, "status")["quorum"], false);
 }
 
 #[test]

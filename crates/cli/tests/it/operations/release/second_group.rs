@@ -14,6 +14,11 @@ fn start_stray(group: &mut Group) {
     group.start(1, &format!("{FLAGS} --join {}", group.address(0))).wait_for("ready");
 }
 
+#[track_caller]
+fn expect_stray(group: &Group) {
+    group.run(1, "lock nightly -- true").reports(2, "web2 has a group of its own");
+}
+
 /// Stops an agent, and deletes its data.
 fn erase(group: &mut Group, index: usize) {
     group.remove(index).stop();
@@ -29,7 +34,7 @@ fn upgraded_stray_grants_nothing() {
 
     group.program = PROGRAM.into();
     start_stray(&mut group);
-    assert_grants_nothing(&group, 1);
+    expect_stray(&group);
     group[1].wait_stderr(&format!("web1 {OLD}"));
     group.run(1, "doctor").prints(1, STEPS);
     group.run(1, "join").reports(1, STEPS);
@@ -37,7 +42,7 @@ fn upgraded_stray_grants_nothing() {
     // The stray remembers the other group while that is upgraded.
     holder.release();
     group.remove(0).stop();
-    assert_grants_nothing(&group, 1);
+    expect_stray(&group);
 
     group.start(0, FLAGS).wait_view_size(1);
     group.wait_ok(1, "join");
@@ -55,7 +60,7 @@ fn stray_of_the_release_grants_nothing() {
 
     group.program = released;
     start_stray(&mut group);
-    assert_grants_nothing(&group, 1);
+    expect_stray(&group);
     group[1].wait_stderr(&format!("web1 {NEW}"));
     group.stop();
 }
