@@ -18,9 +18,11 @@ mod marks;
 mod out_of_turn;
 mod progress;
 mod proto;
+mod refusal;
 mod samples;
 mod shape;
 mod trio;
+mod views;
 mod witness;
 
 use crate::harness::{PROGRAM, skip};
@@ -28,6 +30,14 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
+
+/// The commits of the releases that tests name.
+const V0_1_0: &str = "5321107";
+const V0_1_1: &str = "251e7268";
+const V0_1_2: &str = "2ca6885d";
+const V0_1_3: &str = "05075c56";
+const V0_1_4: &str = "c76209a8";
+const V0_1_7: &str = "4a90af61";
 
 /// The program of the newest release. The list is empty until `make before` has built it.
 pub(crate) fn programs() -> Vec<String> {

@@ -6,7 +6,7 @@
 use super::{
     make::save,
     samples::{assert_kept, open, stored_jobs},
-    trio::{Kind, Trio},
+    trio::{Kind, Trio, update_addresses},
 };
 use crate::harness::{Group, PROGRAM, fence, free_ports, json_lines, wait_until};
 use serde::{Deserialize, Serialize};
@@ -199,7 +199,7 @@ fn size_is_kept() {
 #[test]
 fn former_observer_creates_no_group() {
     for (_, mut trio) in fleets() {
-        trio.update_addresses(OBSERVER);
+        update_addresses(&trio.group, OBSERVER);
         let observer = trio.group.start(OBSERVER, &format!("--data-dir $NAME {FLAGS}"));
         observer.wait_stderr("waiting for a member of the group");
     }

@@ -3,7 +3,7 @@
 use super::{
     make::save,
     samples::open,
-    trio::{Kind, Trio},
+    trio::{Kind, Trio, update_addresses},
 };
 use crate::harness::{Dir, PROGRAM, assert_contains, wait_until};
 use serde::{Deserialize, Serialize};
@@ -60,7 +60,7 @@ pub(super) fn hide_machine(data_dir: &Path) {
 }
 
 fn start_observer(trio: &mut Trio) {
-    trio.update_addresses(1);
+    update_addresses(&trio.group, 1);
     let flags = format!("--data-dir $NAME {FLAGS} --observer --join {}", trio.group.address(0));
     trio.group.start(1, &flags).wait_for("ready");
 }

@@ -1,7 +1,7 @@
 //! This version continues with the data that released programs have stored.
 
 use super::{
-    lists, releases,
+    V0_1_0, V0_1_1, V0_1_2, V0_1_3, V0_1_7, home, lists, releases,
     trio::{Kind, NAMES, Trio},
 };
 use crate::{
@@ -20,15 +20,52 @@ use std::{
 
 /// The description of a sample, from the TOML file beside it.
 #[derive(Debug, Deserialize)]
-struct Sample {
+pub(super) struct Sample {
     program: Kind,
     flags: Vec<String>,
     /// The last fencing token of each lock.
     #[serde(default)]
-    fences: BTreeMap<String, u64>,
+    pub(super) fences: BTreeMap<String, u64>,
     /// The ordered messages, from position 1.
     #[serde(default)]
-    texts: Vec<String>,
+    pub(super) texts: Vec<String>,
+}
+
+impl Sample {
+    /// Unpacks the sample of one release, and starts nothing.
+    pub(super) fn of(commit: &str, name: &str) -> (Self, Trio) {
+        let (sample, dir) = unpack::<Self>(&home().join(commit).join(format!("{name}.toml")));
+        let trio = sample.trio(dir);
+        (sample, trio)
+    }
+
+    fn trio(&self, dir: Dir) -> Trio {
+        Trio::new(dir, self.program, Path::new(PROGRAM), &self.flags.join(" "))
+    }
+
+    /// Waits for a view of all three nodes, and checks their locks and messages.
+    pub(super) fn assert_continues(&self, trio: &mut Trio) {
+        trio.group.wait_view();
+        for (lock, last) in &self.fences {
+            let fence = trio.lock(1, lock);
+            assert!(fence > *last, "the lock {lock} had fence {last}, and now {fence}");
+        }
+        if self.texts.is_empty() {
+            return;
+        }
+
+        let (last, position) = (self.texts.len() as u64, trio.send(0, "new"));
+        assert!(position > last, "a new message has position {position} after {last}");
+
+        let is_durable = self.flags.iter().any(|flag| flag == "--durable");
+        let durable = if is_durable { &self.texts[..] } else { &[] };
+        for (member, name) in NAMES.iter().enumerate() {
+            let texts = trio.texts(member, position);
+            for (position, text) in (1..).zip(durable) {
+                assert_eq!(texts.get(&position), Some(text), "at {position} of {name}");
+            }
+        }
+    }
 }
 
 /// Unpacks the samples of this name from all releases. Returns the path and the content of each
@@ -36,14 +73,21 @@ struct Sample {
 pub(super) fn open<Values: DeserializeOwned>(name: &str) -> Vec<(PathBuf, Values, Dir)> {
     let paths = releases().into_iter().map(|release| release.join(format!("{name}.toml")));
     let samples = paths.filter(|path| path.exists()).map(|path| {
-        let values = toml::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
-        let (dir, packed) = (Dir::new(), path.with_extension("tar.gz"));
-        dir.shell(&format!("tar -xzf '{}'", packed.display()));
+        let (values, dir) = unpack(&path);
         (path, values, dir)
     });
     let samples: Vec<_> = samples.collect();
     assert!(!samples.is_empty(), "no release has a sample {name}");
     samples
+}
+
+/// Reads the description at this path, and unpacks the files beside it.
+pub(super) fn unpack<Values: DeserializeOwned>(path: &Path) -> (Values, Dir) {
+    let values = toml::from_str(&fs::read_to_string(path).unwrap()).unwrap();
+
+    let dir = Dir::new();
+    dir.shell(&format!("tar -xzf '{}'", path.with_extension("tar.gz").display()));
+    (values, dir)
 }
 
 /// Checks that an answer has all fields of the JSON that a release has printed.
@@ -87,25 +131,9 @@ fn check_sample(name: &str) {
 fn check_groups(samples: Vec<(PathBuf, Sample, Dir)>) {
     for (path, sample, dir) in samples {
         println!("{}", path.display());
-        let flags = sample.flags.join(" ");
-        let mut trio = Trio::new(dir, sample.program, Path::new(PROGRAM), &flags);
+        let mut trio = sample.trio(dir);
         trio.start(&[0, 1, 2]);
-        trio.group.wait_view();
-        for (lock, last) in &sample.fences {
-            let fence = trio.lock(1, lock);
-            assert!(fence > *last, "the lock {lock} had fence {last}, and now {fence}");
-        }
-        if !sample.texts.is_empty() {
-            let (last, position) = (sample.texts.len() as u64, trio.send(0, "new"));
-            assert!(position > last, "a new message has position {position} after {last}");
-            let durable = if flags.contains("--durable") { &sample.texts[..] } else { &[] };
-            for (member, name) in NAMES.iter().enumerate() {
-                let texts = trio.texts(member, position);
-                for (position, text) in (1..).zip(durable) {
-                    assert_eq!(texts.get(&position), Some(text), "at {position} of {name}");
-                }
-            }
-        }
+        sample.assert_continues(&mut trio);
         trio.stop();
     }
 }
@@ -130,6 +158,17 @@ fn killed_durable_agents_continue() {
     check_sample("durable-agents-killed");
 }
 
+/// The sample was made once, with 0.1.7: three agents were killed after `roundelay holds off`, which later versions lack.
+#[test]
+fn group_that_has_turned_its_holds_off_has_holds() {
+    let (sample, mut trio) = Sample::of(V0_1_7, "holds-off");
+    trio.start(&[0, 1, 2]);
+    sample.assert_continues(&mut trio);
+
+    trio.group.ok(0, "lock deploy --ttl 1h --detach");
+    trio.group.run(1, "lock deploy --try -- true").reports(75, "");
+}
+
 #[test]
 fn token_ring_continues() {
     check_sample("tokenring");
@@ -141,7 +180,12 @@ fn multicast_continues() {
 }
 
 /// The releases whose recordings may diverge, with the reason.
-const CHANGED: &[(&str, &str)] = &[("5321107", "its nodes followed none of the numbered rules")];
+const CHANGED: &[(&str, &str)] = &[
+    (V0_1_0, "its nodes followed none of the numbered rules"),
+    (V0_1_1, "its nodes restarted by earlier rules"),
+    (V0_1_2, "its nodes restarted by earlier rules"),
+    (V0_1_3, "its nodes restarted and left by earlier rules"),
+];
 
 /// For each history, the number of inputs in each of its files.
 type Histories = BTreeMap<String, BTreeMap<String, usize>>;
@@ -149,21 +193,22 @@ type Histories = BTreeMap<String, BTreeMap<String, usize>>;
 /// Every input has the effects that it had when it was recorded, unless the rules have changed.
 #[test]
 fn recordings_replay() {
-    let mut diverged = 0;
     for (path, histories, dir) in open::<Histories>("recordings") {
         let has_changed = CHANGED.iter().any(|(it, _)| path.parent().unwrap().ends_with(it));
+        let mut has_diverged = false;
         for (history, files) in histories {
             let ended = dir.run(&format!("sim replay {}", paths(&history, &files)));
 
             if has_changed && ended.code != Some(0) {
-                ended.prints(1, "the rules have changed since version 0.1.0 made this recording");
-                diverged += 1;
+                ended.prints(1, "the rules have changed since version 0.1.");
+                has_diverged = true;
             } else {
                 ended.ok();
             }
         }
+
+        assert_eq!(has_diverged, has_changed, "`CHANGED` is out of date for {}", path.display());
     }
-    assert!(diverged > 0, "no recording diverges, so `CHANGED` is out of date");
 }
 
 /// Every input is read, and the export has every received message, whatever the rules were.

@@ -62,7 +62,7 @@ impl Trio {
     /// Starts these nodes without waiting for them. They find their peers in files.
     pub(crate) fn start(&mut self, members: &[usize]) {
         for &member in members {
-            self.update_addresses(member);
+            update_addresses(&self.group, member);
             self.runs += 1;
             let line = match self.kind {
                 Kind::Agent => self.group.agent_line(member, ""),
@@ -124,19 +124,18 @@ impl Trio {
         });
         texts.collect()
     }
+}
 
-    /// Writes the current addresses into the `members.txt` of a node, as an operator would.
-    pub(crate) fn update_addresses(&self, member: usize) {
-        let path = format!("{}/members.txt", Group::name(member));
-        let text = self.group.dir.read(&path);
-        let lines = text.lines().map(|line| {
-            let (name, _) = line.split_once(' ').unwrap();
-            let index =
-                (0..self.group.ports.len()).find(|index| Group::name(*index) == name).unwrap();
-            format!("{name} {}\n", self.group.address(index))
-        });
-        if !text.is_empty() {
-            self.group.dir.write(&path, lines.collect::<Vec<_>>().concat());
-        }
+/// Writes the current addresses into the `members.txt` of a node, as an operator would.
+pub(crate) fn update_addresses(group: &Group, member: usize) {
+    let path = format!("{}/members.txt", Group::name(member));
+    let text = group.dir.read(&path);
+    let lines = text.lines().map(|line| {
+        let (name, _) = line.split_once(' ').unwrap();
+        let index = (0..group.ports.len()).find(|index| Group::name(*index) == name).unwrap();
+        format!("{name} {}\n", group.address(index))
+    });
+    if !text.is_empty() {
+        group.dir.write(&path, lines.collect::<Vec<_>>().concat());
     }
 }
