@@ -59,7 +59,7 @@ pub(crate) struct Metrics {
 type Labeled<M> = Family<[(&'static str, String); 1], M>;
 
 impl Metrics {
-    /// All metrics in the format OpenMetrics.
+    /// All metrics in the format `OpenMetrics`.
     pub(crate) async fn text(&self, with_findings: bool) -> String {
         let registry = &mut Registry::with_prefix("roundelay");
         if with_findings {

@@ -1,4 +1,4 @@
-//! The two text formats of Prometheus. The library writes only OpenMetrics, and the classic format follows from that.
+//! The two text formats of Prometheus. The library writes only `OpenMetrics`, and the classic format follows from that.
 
 use axum::{
     http::{HeaderMap, header},
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Answers a request with these metrics. They stay in OpenMetrics only if the request asks for that.
+/// Answers a request with these metrics. They stay in `OpenMetrics` only if the request asks for that.
 pub(crate) fn page(request: &HeaderMap, open_metrics: String) -> Response {
     let (kind, text) = if prefers_open_metrics(request) {
         (OPEN_METRICS, open_metrics)
