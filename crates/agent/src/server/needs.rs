@@ -23,5 +23,19 @@ pub(super) fn of(call: &str) -> Option<Need> {
     })
 }
 
+/// Returns whether only agents make the call with this name.
+pub(super) fn is_for_agents(call: &str) -> bool {
+    matches!(
+        call,
+        "TakeHold"
+            | "RenewHolds"
+            | "EndHold"
+            | "FinishJob"
+            | "WithdrawRun"
+            | "SentIds"
+            | "ExchangeValues"
+    )
+}
+
 #[cfg(test)]
 mod tests;

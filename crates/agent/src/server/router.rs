@@ -108,7 +108,7 @@ impl ConnectionRouter {
             return answer.map(Body::new);
         }
 
-        if let Err(refusal) = check(&calls, request.uri().path()) {
+        if let Err(refusal) = check(&calls, &request) {
             return refusal.into_http();
         }
 
@@ -155,11 +155,14 @@ impl Stage {
     }
 }
 
-/// Refuses a call whose need the agent cannot meet.
-fn check(calls: &Calls, path: &str) -> Result<(), Status> {
-    let need = path.rsplit('/').next().and_then(needs::of);
-    let need =
-        need.ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
+/// Refuses a call that its caller may not make, or whose need the agent cannot meet.
+fn check(calls: &Calls, request: &Request<Body>) -> Result<(), Status> {
+    let name = request.uri().path().rsplit('/').next().unwrap_or_default();
+    let need = needs::of(name)
+        .ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
+    if needs::is_for_agents(name) {
+        protocol::require_number(request.headers())?;
+    }
 
     match calls.group.check(need) {
         Err(doubt) if need.reaction(doubt) == Reaction::Refuse => Err(calls.group.refusal(doubt)),

@@ -34,7 +34,7 @@ use roundelay::{ForgetError, Name, Node};
 use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
     api::obstacle::way_in,
-    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
+    api::{FROM, Reply, invalid, lock_name, protocol, refused, unavailable, unknown, v1},
     connection::Client,
 };
 use roundelay_program::Shutdown;
@@ -207,6 +207,10 @@ impl v1::agent_server::Agent for Service {
     type SendStreamStream = Items<v1::SentBatch>;
 
     async fn lock(&self, request: Request<v1::LockRequest>) -> Reply<LockEvents> {
+        if request.get_ref().relayed {
+            protocol::require_number(request.metadata().as_ref())?;
+        }
+
         let Self { calls, closed_by_agent } = self.clone();
         let (call, events) = LockCall::new(request.into_inner(), &calls.node, closed_by_agent)?;
         tokio::spawn(async move { calls.sessions.serve(&call).await });

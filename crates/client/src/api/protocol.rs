@@ -78,6 +78,18 @@ pub fn accept_call<B>(call: &mut Request<B>) -> Result<(), Status> {
     Ok(())
 }
 
+/// Refuses a call that only agents make, unless it has a number. An agent without one must not work for this group.
+pub fn require_number(headers: &HeaderMap) -> Result<(), Status> {
+    if headers.contains_key(PROTOCOL_KEY) {
+        return Ok(());
+    }
+
+    let reason = format!(
+        "only agents with protocol {PROTOCOL} may make this call to a member (version {VERSION}); {UPGRADE}"
+    );
+    Err(refused(Code::FailedPrecondition, reason))
+}
+
 /// Refuses the answer of an agent with another number or none. The error has a [`Mismatch`].
 pub fn check_answer(headers: &HeaderMap) -> Result<(), Status> {
     let protocol = headers.get(PROTOCOL_KEY).and_then(number);

@@ -32,6 +32,23 @@ async fn agent_serves_a_call_without_a_number() {
     assert_names_agent(calls::probe(group.ports[0], "Unknown").await.unwrap().metadata());
 }
 
+/// An observer of version 0.1 would get locks, but no gossip, so the next holder would miss its values.
+#[tokio::test]
+async fn member_refuses_an_observer_without_a_number() {
+    let group = Group::joined(1, "");
+    let mut calls = calls::connect(group.ports[0]).await;
+
+    let request = v1::LockRequest { lock: "a".into(), relayed: true, ..<_>::default() };
+    let lock = calls.lock(request.clone()).await.unwrap_err();
+    let exchange = calls.exchange_values(v1::ExchangeValuesRequest::default()).await.unwrap_err();
+    for error in [lock, exchange] {
+        assert_eq!(Failure::of(&error), Failure::Refused(Code::FailedPrecondition));
+        assert_contains(error.message(), &format!("only agents with protocol {PROTOCOL}"));
+    }
+
+    calls.lock(calls::relayed(request)).await.unwrap();
+}
+
 #[tokio::test]
 async fn agent_refuses_another_number_without_effect() {
     let group = Group::joined(1, "");

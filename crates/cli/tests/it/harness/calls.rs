@@ -36,6 +36,13 @@ pub(crate) async fn connect(port: u16) -> Calls {
     Calls::with_origin(open(port).await, Uri::from_static("http://agent"))
 }
 
+/// Returns a request as an observer sends it for its own client.
+pub(crate) fn relayed(request: v1::LockRequest) -> tonic::Request<v1::LockRequest> {
+    let mut request = tonic::Request::new(v1::LockRequest { relayed: true, ..request });
+    request.metadata_mut().insert("roundelay-protocol", roundelay::PROTOCOL.into());
+    request
+}
+
 /// Makes the call with this name without any message, and returns the error in the head of its answer.
 pub(crate) async fn probe(port: u16, name: &str) -> Option<Status> {
     let uri = format!("http://agent/{}/{name}", v1::agent_server::SERVICE_NAME);

@@ -3,7 +3,7 @@
 use super::{UNTIL_GO, rejoin, runs, start_command, trio};
 use crate::harness::{
     Group, assert_contains,
-    calls::{connect, v1},
+    calls::{connect, relayed, v1},
 };
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::sleep;
@@ -109,9 +109,8 @@ async fn call_ages_on_its_way_to_a_member() {
     };
     sleep(Duration::from_secs(1)).await;
 
-    let request =
-        v1::LockRequest { lock: "often".into(), job: Some(job), relayed: true, ..<_>::default() };
-    let mut events = calls.lock(request).await.unwrap().into_inner();
+    let request = v1::LockRequest { lock: "often".into(), job: Some(job), ..<_>::default() };
+    let mut events = calls.lock(relayed(request)).await.unwrap().into_inner();
     let error = loop {
         match events.message().await {
             Ok(event) => assert!(matches!(event.unwrap().kind, Some(Kind::Waiting(_)))),

@@ -3,7 +3,7 @@
 use super::{UNTIL_GO, runs, start_command, trio};
 use crate::harness::{
     Group, Process, assert_contains,
-    calls::{connect, v1},
+    calls::{connect, relayed, v1},
     is_alive, secs, signal, wait_until,
 };
 use std::{collections::BTreeSet, time::UNIX_EPOCH};
@@ -27,9 +27,9 @@ async fn call(port: u16, job: &v1::Job, called_ms: u64, exit_code: u32) -> bool 
     let job =
         Some(v1::Job { called_ms: Some(called_ms), machine: "observer".into(), ..job.clone() });
     let mut calls = connect(port).await;
-    let request = v1::LockRequest { lock: "nightly".into(), job, relayed: true, ..<_>::default() };
+    let request = v1::LockRequest { lock: "nightly".into(), job, ..<_>::default() };
 
-    let mut events = calls.lock(request).await.unwrap().into_inner();
+    let mut events = calls.lock(relayed(request)).await.unwrap().into_inner();
     loop {
         match events.message().await.unwrap().unwrap().kind.unwrap() {
             Kind::Skipped(_) => return false,

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::harness::{
     Dir, Group, PROGRAM, SOON,
-    calls::{connect, v1},
+    calls::{connect, relayed, v1},
     json_lines, wait_until,
 };
 use roundelay_client::api::cursor::{Cursor, RumorId};
@@ -210,10 +210,10 @@ async fn is_skipped(port: u16, job: &Value) -> bool {
         ..v1::Job::default()
     };
     let lock = job["lock"].as_str().unwrap().into();
-    let request = v1::LockRequest { lock, job: Some(call), relayed: true, ..<_>::default() };
+    let request = v1::LockRequest { lock, job: Some(call), ..<_>::default() };
 
     let mut calls = connect(port).await;
-    let mut events = calls.lock(request).await.unwrap().into_inner();
+    let mut events = calls.lock(relayed(request)).await.unwrap().into_inner();
     loop {
         match events.message().await.unwrap().unwrap().kind.unwrap() {
             LockEvent::Skipped(_) => return true,
