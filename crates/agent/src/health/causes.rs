@@ -62,12 +62,19 @@ impl<'a> Causes<'a> {
     /// Returns the findings about the agent's place in its group and about the network.
     pub(super) fn leading_findings(&self) -> Vec<Finding> {
         let group = finding(Check::Group, &self.evidence.status.node, self.evidence.verdict());
-        if let Some(protocols) = self.protocols() {
-            let protocols = finding(Check::Versions, "", Err(protocols));
-            let group = self.explain_wait(group, &protocols.subject);
+        let Some(protocols) = self.protocols() else { return self.with_network(group) };
+        let protocols = finding(Check::Versions, "", Err(protocols));
+
+        if self.waits_for_upgrade() {
+            let waiting = observed("locks and ordered messages wait for the upgrade");
+            let group = refer(group, waiting, &protocols.subject);
             return vec![protocols, group];
         }
+        [vec![protocols], self.with_network(group)].concat()
+    }
 
+    /// Adds the finding about the network, if there is one.
+    fn with_network(&self, group: Finding) -> Vec<Finding> {
         let Some(network) = self.network() else { return vec![group] };
         let network = Check::Network.finds("", Severity::Warning, network);
 
@@ -112,12 +119,15 @@ impl<'a> Causes<'a> {
     }
 
     /// The usual remedies for an agent that cannot work, such as `force` and `join`, are wrong during an upgrade.
-    fn explain_wait(&self, group: Finding, cause: &str) -> Finding {
-        let status = self.evidence.status;
-        if status.quorum && !status.changing && status.joins_other.is_none() {
-            return group;
-        }
-        refer(group, observed("locks and ordered messages wait for the upgrade"), cause)
+    fn waits_for_upgrade(&self) -> bool {
+        let Evidence { status, mismatches, .. } = self.evidence;
+        let is_refused = |member| mismatches.iter().any(|other| other.name().as_str() == member);
+
+        // A refused observer does not explain why the members have lost their majority.
+        let lacks_member = self.evidence.members().any(is_refused);
+        let lacks_group = self.evidence.members().next().is_none();
+        let is_stopped = !status.quorum || status.changing;
+        status.joins_other.is_some() || (is_stopped && (lacks_member || lacks_group))
     }
 
     /// Names the agents with another protocol, and their versions.

@@ -141,6 +141,23 @@ fn half_upgraded_group_waits_and_names_both_versions() {
 }
 
 #[test]
+fn refused_newcomer_does_not_explain_a_lost_majority() {
+    let Some(mut group) = released_group(4) else { return };
+    let released = std::mem::replace(&mut group.program, PROGRAM.into());
+    group.list(3);
+    start(&mut group, &[0, 1, 2], FLAGS);
+    group.wait_view();
+
+    group.program = released;
+    group.start(3, &format!("--join {}", group.address(0)));
+    group.program = PROGRAM.into();
+    group.kill(&[1, 2]);
+
+    group.wait_output(0, "doctor", "web4 0.1");
+    group.wait_output(0, "doctor", "cannot reach a majority of the group");
+}
+
+#[test]
 fn upgraded_first_member_waits_for_the_command_of_the_second() {
     let Some(mut group) = released_group(2) else { return };
     group.list(2);
