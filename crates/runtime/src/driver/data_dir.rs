@@ -101,13 +101,15 @@ impl DataDir {
         let storage = Arc::new(Storage::open(dir, &plan.name)?);
         let record = storage.load()?;
         let saved_holds = storage.load_holds()?;
+        if !plan.options.durable && Log::is_in(dir)? {
+            return Err(StorageError::HasLog { dir: dir.clone() }.into());
+        }
+
         storage.raise_format()?;
 
         let (journal, log) = if plan.options.durable {
             let (journal, log) = Journal::open(dir, &plan.name, &storage, record.as_ref())?;
             (Some(journal), log)
-        } else if Log::is_in(dir)? {
-            return Err(StorageError::HasLog { dir: dir.clone() }.into());
         } else {
             (None, Vec::new())
         };
