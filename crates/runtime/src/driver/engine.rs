@@ -11,9 +11,7 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
-    Context, Effect, EffectOf, Input, NodeId, Protocol as _, Rng, Time,
-    roles::{self, Storage},
-    scheduler,
+    Context, Effect, EffectOf, Input, NodeId, Protocol as _, Rng, Time, scheduler,
     stack::{Command, Event, Message, Stack, Timer},
     values,
 };
@@ -61,11 +59,7 @@ pub struct FrameError(#[from] WireError);
 
 impl Engine {
     pub(crate) fn new(plan: &Plan) -> Result<Self, StartError> {
-        let mut instance = start::new_instance()?;
-        if plan.group.is_some() {
-            // The other members must not count on a log of this one.
-            instance = roles::fixed(instance, Storage::Memory);
-        }
+        let instance = plan.mark(start::new_instance()?);
 
         // The engine has no address, because the caller connects the peers.
         let config = plan.core(instance, String::new(), &[]);
