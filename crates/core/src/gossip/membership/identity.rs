@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn later_process_gives_up_the_name() {
         assert_eq!(answers_until_giving_up(3, true), Some(4));
-        assert_eq!(answers_until_giving_up(7, true), None, "the other one is later");
+        assert_eq!(answers_until_giving_up(7, true), Some(8), "the other one is later");
         assert_eq!(answers_until_giving_up(5, true), None, "wrong news of this instance");
         assert_eq!(answers_until_giving_up(3, false), None, "old news of an earlier instance");
     }

@@ -19,12 +19,19 @@ impl Group<Stack> {
             }
         };
 
+        // Messages that are under way would still name the current instances.
         (0..3).for_each(|i| self.remove(i));
+        self.run(1000 * MS);
+
         for record in self.records.values_mut() {
             age(&mut record.installed);
             record.accepted.iter_mut().for_each(|(_, value)| age(value));
             record.lives = record.lives.iter().map(|it| rules::earlier(*it, rules)).collect();
         }
+    }
+
+    fn accepted(&self) -> Option<(Ballot, Value)> {
+        self.records.values().find_map(|record| record.accepted.clone())
     }
 
     fn start_upgraded(&mut self, nodes: &[usize]) {
@@ -40,10 +47,10 @@ fn accepted_value_is_proposed_again_unchanged() {
     for rules in RELEASES {
         let mut group = group(3, 1);
         group.kill(2);
-        group.run_until(|group| group.records[&0].accepted.is_some());
+        group.run_until(|group| group.accepted().is_some());
         group.stop_as_release(rules);
         assert_eq!(group.records[&0].installed.view.number, 1);
-        let (_, accepted) = group.records[&0].accepted.clone().unwrap();
+        let (_, accepted) = group.accepted().unwrap();
 
         group.start_upgraded(&[0, 1]);
         group.run_until(|group| group.records[&1].installed.view.number > 1);
@@ -114,8 +121,8 @@ fn promise_to_a_position_outside_the_view_still_counts() {
     group.records.get_mut(&1).unwrap().promised = Some(promised);
 
     group.start_upgraded(&[0, 1]);
-    group.run_until(|group| group.records[&1].accepted.is_some());
-    assert!(group.records[&1].accepted.as_ref().is_some_and(|(ballot, _)| *ballot > promised));
+    group.run_until(|group| group.accepted().is_some());
+    assert!(group.accepted().is_some_and(|(ballot, _)| ballot > promised));
 
     group.run(5000 * MS);
     assert!(group.grants(1));

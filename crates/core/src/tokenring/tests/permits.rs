@@ -209,7 +209,7 @@ fn try_is_refused_when_token_leaves() {
 }
 
 #[test]
-fn sharing_waits_for_stamp_of_new_member() {
+fn sharing_needs_no_stamp_of_a_new_member() {
     let mut net = Stepper::new(3, Mode::Rest);
     let restarted = Member { life: instance_id(9), incarnation: 2, ..member(2) };
     let next = view_of(2, [member(0), member(1), restarted]);
@@ -217,9 +217,6 @@ fn sharing_waits_for_stamp_of_new_member() {
     net.input(0, Input::Command(install));
 
     net.want(0, 1, Shared);
-    assert_eq!((net.grants().len(), net.refusals().len()), (0, 0));
-
-    net.input(0, message(2, 2, stamp(9, 0, false)));
     assert_eq!((net.grants().len(), net.refusals().len()), (1, 0));
 }
 

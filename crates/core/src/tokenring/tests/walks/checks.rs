@@ -47,7 +47,9 @@ impl Walk {
     /// with an input of a node that has one.
     pub(super) fn conflicting_guards(&self, i: usize) -> Option<String> {
         let peer = &self.peers[i];
-        assert_eq!(guards(&peer.machine).count(), peer.holding.len(), "guards follow the events");
+        if guards(&peer.machine).count() != peer.holding.len() {
+            return Some("the guards do not follow the events".into());
+        }
         if peer.holding.is_empty() {
             return None;
         }
