@@ -210,9 +210,9 @@ impl Agent {
                 Unsupported(answer.map(|it| format!("cannot use {address}: {it}"))).into()
             }
             Failure::Unsupported => {
-                let reason = Explanation::either("command; check --agent", "call; check the address").map(|it| {
-                    format!("{address} is not an agent, or its version does not support this {it}, or upgrade it")
-                });
+                let reason =
+                    Explanation::either("command; check --agent", "call; check the address")
+                        .map(|it| format!("{address} is not an agent, or does not know this {it}"));
                 Unsupported(reason.after(status)).into()
             }
             _ if status.code() == Code::PermissionDenied => {

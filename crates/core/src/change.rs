@@ -1,4 +1,4 @@
-//! The view change protocol, with which the members agree on the next view (rules V1 to V15, and W1 to W6).
+//! The view change protocol, with which the members agree on the next view (rules V1 to V15, and W1 to W5).
 //!
 //! The end of view *k* is decided by one instance of Paxos (Lamport 2001) among the members of *k*.
 //! A proposer sends `Prepare`. Each member that promises is *wedged*: its lock and total order are

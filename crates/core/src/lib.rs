@@ -7,8 +7,7 @@
 //! * [`values`]: the newest retained message of each topic, on every node.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
-//!   monitors the peers, and [`stack`] combines all protocols. [`node`] offers them behind enums that
-//!   never grow.
+//!   monitors the peers, and [`stack`] combines all protocols.
 //! * [`roles`] keeps a few nodes as members, and lets the others observe. [`fitness`] keeps unfit ones out.
 //! * [`link`] tells a driver how to share a busy link between them.
 //!

@@ -116,7 +116,7 @@ mutations! {
     UpWithoutLink,
 }
 
-/// A rule about stops, restarts and the witness that can be left out. [`Mutation`] is released, and cannot grow.
+/// A rule about stops, restarts and the witness that can be left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum RestartMutation {

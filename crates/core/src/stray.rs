@@ -68,8 +68,7 @@ pub enum Stance {
 pub enum Answer {
     /// The node is a member or an observer of the caller's group.
     OwnGroup,
-    /// The node with this name is in no group, or its version does not say whether it is in the
-    /// caller's group.
+    /// The node with this name is in no group, or does not say whether it is in the caller's group.
     Welcome(Name),
     /// The node is in another group.
     OtherGroup(Option<Name>, Stance),

@@ -174,12 +174,12 @@ class LockCall(Notifier):
 
     def _check_agent(self) -> Steps[None]:
         options = self._options
-        needs_holds = options.ttl or options.note or options.grace
+        is_stored_first = options.ttl or options.note or options.grace
         asked = _lock.now()
 
         # A request that the group stores before its grant only goes to an agent that has just answered.
         if asked < _checked.get(self._connection, -math.inf) + CHECK_VALID and not (
-            needs_holds or options.is_job
+            is_stored_first or options.is_job
         ):
             return
 

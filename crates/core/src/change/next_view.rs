@@ -9,7 +9,7 @@ use crate::{
     roles::{Absent, Places, Plan, can_witness, lacks_log},
     tokenring::{self, Placement},
     view::positions::{all, contains, select},
-    view::{EPOCH_VIEWS, MEMBERS_MAX, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
+    view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -204,7 +204,6 @@ impl NextView<'_> {
         let mut absent = self.places.next_absent(current, departed, (old, next));
         if let Some(witness) = absent.candidate(next).map(|it| it.name.id())
             && self.has_two_copies(next, witness)
-            && old.len() < MEMBERS_MAX
         {
             absent.name_witness(witness);
         }

@@ -174,7 +174,7 @@ impl Writer {
         let jobs = &self.last.jobs;
         let path = self.dir.join(JOURNAL);
 
-        // A larger snapshot would not be readable. The journal then has all records, before any leaves the snapshot.
+        // A snapshot has at most `JOBS_MAX` records. The journal then has all records, before any leaves the snapshot.
         let fits = jobs.len() <= JOBS_MAX;
         if !fits {
             file::replace(&path, &journal_entries(jobs)).map_err(failed("write", &path))?;

@@ -41,7 +41,7 @@ struct OpenCall {
 
 impl Invariant for OncePerPeriod {
     const NAME: &str = "once_per_period";
-    const SOURCE: &str = "docs/internals/jobs.md: J1 to J7";
+    const SOURCE: &str = "docs/internals/jobs.md: J1 to J6";
     const PAPER: &str = "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write";
 
     #[inline]

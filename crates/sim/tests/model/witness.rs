@@ -1,4 +1,4 @@
-//! A view of two with its witness (W1, W3 to W6). The simulator leaves out W2, whose absence only prevents progress.
+//! A view of two with its witness (W1, W3 to W5). The simulator leaves out W2, whose absence only prevents progress.
 //!
 //! The third node has been removed before the exploration, and its requests to join never arrive.
 

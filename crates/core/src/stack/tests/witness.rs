@@ -1,4 +1,4 @@
-//! Any two of three machines continue (W1 to W6), and a sick or paused member harms no healthy one (V10).
+//! Any two of three machines continue (W1 to W5), and a sick or paused member harms no healthy one (V10).
 
 use super::{
     roles::{automatic, fleet, fleet_with},

@@ -69,8 +69,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let number = self.newest_view()?.number;
 
         let members = self.members().into_iter();
-        let plans = members.filter_map(|node| self.sim.machine(node)?.node().plan());
-        plans.filter(|plan| plan.view == number).max_by_key(|plan| plan.size).map(|plan| &**plan)
+        let mut plans = members.filter_map(|node| self.sim.machine(node)?.node().plan());
+        plans.find(|plan| plan.view == number).map(|plan| &**plan)
     }
 
     /// Returns the running machines outside of the view that have the storage of the group.
