@@ -4,7 +4,10 @@ use crate::testing::name;
 use roundelay::{
     Access, Builder, Engine, Gossip, Group, LockName, Node, Time, Topic,
     core::{
-        Input, holds, multicast, roles, rules, scheduler,
+        Input, holds,
+        jobs::Call,
+        multicast, roles, rules,
+        scheduler::{self, Request, Timing},
         stack::{Command, Event},
         tokenring::{self, Wait},
         values,
@@ -47,6 +50,19 @@ impl Network {
 
     fn command(&mut self, at: usize, command: Command) {
         self.engines[at].command(self.now, command);
+    }
+
+    /// Takes the lock at the first engine, and returns its fencing token and slot.
+    fn acquire(&mut self) -> (u64, u16) {
+        let access = Access::Exclusive;
+        let request =
+            tokenring::Command::Lock { lock: lock(), ticket: 1, access, wait: Wait::Queue };
+        self.command(0, Command::Lock(request));
+
+        self.await_event(0, |event| match event {
+            Event::Lock(tokenring::Event::Granted { fence, slot, .. }) => Some((fence, slot)),
+            _ => None,
+        })
     }
 
     /// Runs until `select` accepts an event of this engine.
@@ -95,13 +111,7 @@ fn members_have_the_current_rules_and_no_log() {
 fn hold_needs_no_save() {
     let mut network = Network::group();
     let access = Access::Exclusive;
-
-    let request = tokenring::Command::Lock { lock: lock(), ticket: 1, access, wait: Wait::Queue };
-    network.command(0, Command::Lock(request));
-    let (fence, slot) = network.await_event(0, |event| match event {
-        Event::Lock(tokenring::Event::Granted { fence, slot, .. }) => Some((fence, slot)),
-        _ => None,
-    });
+    let (fence, slot) = network.acquire();
 
     let terms = holds::Terms::new(name("p1"), Duration::from_secs(5), 0).into();
     let take = holds::Command::Take { ticket: 2, lock: lock(), fence, access, slot, terms };
@@ -118,18 +128,25 @@ fn hold_needs_no_save() {
 #[test]
 fn job_needs_no_save() {
     let mut network = Network::group();
+    let (fence, _) = network.acquire();
 
-    let machine = name("p1");
-    let pause =
-        scheduler::Command::Pause { ticket: 1, job: lock(), is_paused: true, machine, time_ms: 1 };
-    network.command(0, Command::Scheduler(pause));
+    let call = Call { machine: name("p1"), time_ms: 1, period_ms: 60_000 };
+    let request = Request::new(lock(), call, Timing::Period(None)).into();
+    let begin = scheduler::Command::Begin {
+        ticket: 2,
+        lock: lock(),
+        request,
+        fence,
+        waited: Duration::ZERO,
+    };
+    network.command(0, Command::Scheduler(begin));
     let answer = network.await_event(0, |event| match event {
         Event::Scheduler(scheduler::Event::Answered { answer, .. }) => Some(answer),
         _ => None,
     });
 
-    assert_eq!(answer, scheduler::Answer::Recorded);
-    assert!(network.engines[2].stack().scheduler().unwrap().job(&lock()).pause.is_some());
+    assert!(matches!(answer, scheduler::Answer::Started { .. }), "{answer:?}");
+    assert!(network.engines[2].stack().scheduler().unwrap().job(&lock()).last().is_some());
 }
 
 #[test]
