@@ -31,8 +31,8 @@ pub struct Mismatch {
 
 impl Mismatch {
     /// The steps that end a mismatch, as a sentence for operators.
-    pub const REMEDY: &str = "To upgrade, end the commands under a lock, stop all agents together, and start them with \
-                              the newer version; its changelog has all steps";
+    pub const REMEDY: &str = "To upgrade, give all agents a data directory, end the commands under a lock, stop all \
+                              older agents together, and start them with the newer version; its changelog has all steps";
 
     pub(crate) fn new(own_name: Name, name: Name, version: Version) -> Self {
         Self { own_name, name, version }

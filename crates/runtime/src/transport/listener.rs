@@ -398,8 +398,9 @@ impl Caller<'_> {
         }
 
         // A stray of version 0.1 calls with and without its group, and stops granting locks only if the two texts differ.
+        // It cuts a long text, so the difference comes first.
         if hello.group.is_some() {
-            reason.push_str(". Keep the data directories");
+            reason.insert_str(0, "an upgrade is unfinished: ");
         }
 
         let refused = wire::encode_mismatch(&self.me.name, reason);

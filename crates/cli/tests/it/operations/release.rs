@@ -11,7 +11,7 @@ const FLAGS: &str = "--data-dir $NAME --durable";
 
 const OLD: &str = "runs version 0.1 (protocol 2)";
 const NEW: &str = concat!("runs version ", env!("CARGO_PKG_VERSION"), " (protocol 3)");
-const STEPS: &str = "stop all agents together";
+const STEPS: &str = "stop all older agents together";
 
 /// Prepares a group whose agents and commands use the release, until [`Group::program`] changes.
 fn released_group(size: usize) -> Option<Group> {
