@@ -781,7 +781,17 @@ pub struct Member {
 /// Nested message and enum types in `Member`.
 pub mod member {
     /// State as this agent sees it.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum State {
         Unspecified = 0,
@@ -1995,10 +2005,10 @@ pub mod agent_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug, Clone)]
     pub struct AgentClient<T> {
@@ -2027,13 +2037,14 @@ pub mod agent_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             AgentClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2081,13 +2092,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::LockEvent>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Lock");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Lock",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Lock"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Lock"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Releases a lock, and returns once the next client can acquire it. The call that holds the lock ends.
@@ -2095,13 +2114,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::UnlockRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Unlock");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Unlock",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Unlock"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a lock like Unlock, for a client that has not started its work. The run of a job is withdrawn, so it
@@ -2110,13 +2137,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DeclineRequest>,
         ) -> std::result::Result<tonic::Response<super::UnlockResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Decline");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Decline",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Decline"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Decline"));
             self.inner.unary(req, path, codec).await
         }
         /// Reports that the holder of a lock has begun to stop its work, as after SIGTERM. If the agent stops, too, it waits for
@@ -2125,13 +2160,22 @@ pub mod agent_client {
         pub async fn report_stopping(
             &mut self,
             request: impl tonic::IntoRequest<super::StoppingRequest>,
-        ) -> std::result::Result<tonic::Response<super::StoppingResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::StoppingResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportStopping");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportStopping",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportStopping"));
@@ -2142,14 +2186,25 @@ pub mod agent_client {
         pub async fn deadline(
             &mut self,
             request: impl tonic::IntoRequest<super::DeadlineRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeadlineResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DeadlineResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Deadline");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Deadline",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deadline"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deadline"));
             self.inner.unary(req, path, codec).await
         }
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
@@ -2159,13 +2214,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LockRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Detach");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Detach",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Detach"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Detach"));
             self.inner.unary(req, path, codec).await
         }
         /// Lets a hold last for its time to live again, counted from the moment at which this call was sent. Any agent
@@ -2174,13 +2237,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Renew");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Renew",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Renew"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Renew"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a detached hold through any agent, and returns once the next client can acquire the lock. Fails with
@@ -2189,14 +2260,25 @@ pub mod agent_client {
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Release");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Release",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Release"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Release"));
             self.inner.unary(req, path, codec).await
         }
         /// Tells all holders of a lock to stop, wherever they run. The next client gets the lock when they have released it,
@@ -2205,13 +2287,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Break");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Break",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Break"));
             self.inner.unary(req, path, codec).await
         }
         /// Like Break, but fails with INVALID_ARGUMENT unless BreakRequest.holder is set.
@@ -2219,12 +2309,18 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::BreakRequest>,
         ) -> std::result::Result<tonic::Response<super::BreakResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/BreakHolder");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/BreakHolder",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "BreakHolder"));
@@ -2235,27 +2331,46 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LocksRequest>,
         ) -> std::result::Result<tonic::Response<super::LocksResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Locks");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Locks",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Locks"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Locks"));
             self.inner.unary(req, path, codec).await
         }
         /// Asks the members who holds one lock. It takes one round trip, or half a second if a member does not answer.
         pub async fn holders(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldersRequest>,
-        ) -> std::result::Result<tonic::Response<super::HoldersResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::HoldersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Holders");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Holders",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Holders"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Holders"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the jobs, see LockRequest.job.
@@ -2263,13 +2378,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::JobsRequest>,
         ) -> std::result::Result<tonic::Response<super::JobsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Jobs");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Jobs",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Jobs"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Jobs"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes the record of a job, so that the next call runs it. Fails with NOT_FOUND if there is none, and with
@@ -2277,41 +2400,72 @@ pub mod agent_client {
         pub async fn forget_job(
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForgetJobResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ForgetJob");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ForgetJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
         pub async fn pause_job(
             &mut self,
             request: impl tonic::IntoRequest<super::PauseJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::PauseJobResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::PauseJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/PauseJob");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/PauseJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         pub async fn report_leftover(
             &mut self,
             request: impl tonic::IntoRequest<super::LeftoverRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeftoverResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::LeftoverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportLeftover");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportLeftover",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportLeftover"));
@@ -2322,14 +2476,25 @@ pub mod agent_client {
         pub async fn members(
             &mut self,
             request: impl tonic::IntoRequest<super::MembersRequest>,
-        ) -> std::result::Result<tonic::Response<super::MembersResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::MembersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Members");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Members",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Members"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Members"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the state of this agent.
@@ -2337,27 +2502,46 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Status");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Status",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Status"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Status"));
             self.inner.unary(req, path, codec).await
         }
         /// Tests the disk, the certificate and the links of this agent.
         pub async fn examine(
             &mut self,
             request: impl tonic::IntoRequest<super::ExamineRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExamineResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ExamineResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Examine");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Examine",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Examine"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Examine"));
             self.inner.unary(req, path, codec).await
         }
         /// Checks the agent, the other members and the jobs, and says how to solve each problem. `roundelay doctor` prints the answer.
@@ -2365,27 +2549,46 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Diagnose");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Diagnose",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Diagnose"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Diagnose"));
             self.inner.unary(req, path, codec).await
         }
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
         pub async fn publish(
             &mut self,
             request: impl tonic::IntoRequest<super::PublishRequest>,
-        ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::PublishResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Publish");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Publish",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Publish"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Publish"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the messages on a topic, or on all topics, that arrive from now on, including those published here.
@@ -2396,13 +2599,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Rumor>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Subscribe");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Subscribe",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Subscribe"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Subscribe"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
@@ -2413,12 +2624,18 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::PublishedBatch>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/PublishStream");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/PublishStream",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PublishStream"));
@@ -2434,13 +2651,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::ListenEvent>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Listen");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Listen",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
@@ -2449,14 +2674,25 @@ pub mod agent_client {
         pub async fn retain(
             &mut self,
             request: impl tonic::IntoRequest<super::RetainRequest>,
-        ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::PublishResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Retain");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Retain",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the value of a topic, or one page of the values that match a pattern.
@@ -2464,13 +2700,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ValuesRequest>,
         ) -> std::result::Result<tonic::Response<super::ValuesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Values");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Values",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Values"));
             self.inner.unary(req, path, codec).await
         }
         /// Tells the agent how far a subscriber has got, so that the dashboard can show its lag. Repeat the call every few
@@ -2478,13 +2722,22 @@ pub mod agent_client {
         pub async fn report_progress(
             &mut self,
             request: impl tonic::IntoRequest<super::Progress>,
-        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ReportProgress");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReportProgress",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportProgress"));
@@ -2495,13 +2748,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::SendRequest>,
         ) -> std::result::Result<tonic::Response<super::SendResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Send");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Send",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Send"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Send"));
             self.inner.unary(req, path, codec).await
         }
         /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
@@ -2514,14 +2775,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::SentBatch>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/SendStream");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/SendStream",
+            );
             let mut req = request.into_streaming_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
             self.inner.streaming(req, path, codec).await
         }
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
@@ -2535,14 +2803,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Delivery>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Deliveries");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Deliveries",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deliveries"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Deliveries"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Recovers the group without a majority. Use it only if the given members are switched off for good: if they are
@@ -2554,27 +2829,46 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ForceRequest>,
         ) -> std::result::Result<tonic::Response<super::ForceResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Force");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Force",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Force"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Force"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the newest view that this agent has heard of, and the age of its own data.
         pub async fn last_view(
             &mut self,
             request: impl tonic::IntoRequest<super::LastViewRequest>,
-        ) -> std::result::Result<tonic::Response<super::LastViewResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::LastViewResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/LastView");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/LastView",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "LastView"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "LastView"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
@@ -2584,29 +2878,46 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetRequest>,
         ) -> std::result::Result<tonic::Response<super::ForgetResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Forget");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Forget",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
             self.inner.unary(req, path, codec).await
         }
         /// Like Forget, for all nodes that this agent knows to be dead, also those that Members no longer lists.
         pub async fn forget_dead(
             &mut self,
             request: impl tonic::IntoRequest<super::ForgetDeadRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForgetDeadResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetDeadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ForgetDead");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ForgetDead",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetDead"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetDead"));
             self.inner.unary(req, path, codec).await
         }
         /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
@@ -2616,13 +2927,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ResizeRequest>,
         ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Resize");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Resize",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
@@ -2632,13 +2951,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Join");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Join",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes the agent leave its group and exit, after it has handed over its locks. The commands of its machine that
@@ -2647,13 +2974,21 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::LeaveRequest>,
         ) -> std::result::Result<tonic::Response<super::LeaveResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Leave");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Leave",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Leave"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Leave"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
@@ -2665,13 +3000,21 @@ pub mod agent_client {
             tonic::Response<tonic::codec::Streaming<super::Draining>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/Drain");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Drain",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Ends a drain, so that the agent stays and grants locks again. Open Drain calls fail with ABORTED. Fails with
@@ -2679,14 +3022,22 @@ pub mod agent_client {
         pub async fn cancel_drain(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelDrainRequest>,
-        ) -> std::result::Result<tonic::Response<super::CancelDrainResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::CancelDrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/CancelDrain");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/CancelDrain",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "CancelDrain"));
@@ -2697,70 +3048,118 @@ pub mod agent_client {
             &mut self,
             request: impl tonic::IntoRequest<super::TakeHoldRequest>,
         ) -> std::result::Result<tonic::Response<super::Hold>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/TakeHold");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/TakeHold",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "TakeHold"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "TakeHold"));
             self.inner.unary(req, path, codec).await
         }
         /// Renews many holds, as Renew does.
         pub async fn renew_holds(
             &mut self,
             request: impl tonic::IntoRequest<super::RenewHoldsRequest>,
-        ) -> std::result::Result<tonic::Response<super::RenewHoldsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/RenewHolds");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/RenewHolds",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "RenewHolds"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "RenewHolds"));
             self.inner.unary(req, path, codec).await
         }
         /// Releases a hold whose client has stopped.
         pub async fn end_hold(
             &mut self,
             request: impl tonic::IntoRequest<super::HoldRequest>,
-        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/EndHold");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/EndHold",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "EndHold"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "EndHold"));
             self.inner.unary(req, path, codec).await
         }
         /// Records the result of a job whose lock has become a hold.
         pub async fn finish_job(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/FinishJob");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/FinishJob",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "FinishJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Withdraws the run of a job whose client has not started.
         pub async fn withdraw_run(
             &mut self,
             request: impl tonic::IntoRequest<super::WithdrawRunRequest>,
-        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/WithdrawRun");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/WithdrawRun",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "WithdrawRun"));
@@ -2770,28 +3169,47 @@ pub mod agent_client {
         pub async fn sent_ids(
             &mut self,
             request: impl tonic::IntoRequest<super::SentIdsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SentIdsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path = http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/SentIds");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/SentIds",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
         pub async fn exchange_values(
             &mut self,
             request: impl tonic::IntoRequest<super::ExchangeValuesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExchangeValuesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = super::super::Codec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/roundelay.client.v1.Agent/ExchangeValues");
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ExchangeValues",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ExchangeValues"));
@@ -2806,7 +3224,7 @@ pub mod agent_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AgentServer.
@@ -2815,7 +3233,8 @@ pub mod agent_server {
         /// Server streaming response type for the Lock method.
         type LockStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::LockEvent, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Acquires a lock and holds it for as long as the call lasts. The stream has these events: waiting; granted;
         /// renewed, repeatedly; lost, if the group continues without this client. If the lock is not available within
@@ -2844,13 +3263,19 @@ pub mod agent_server {
         async fn report_stopping(
             &self,
             request: tonic::Request<super::StoppingRequest>,
-        ) -> std::result::Result<tonic::Response<super::StoppingResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::StoppingResponse>,
+            tonic::Status,
+        >;
         /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
         /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client.
         async fn deadline(
             &self,
             request: tonic::Request<super::DeadlineRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeadlineResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DeadlineResponse>,
+            tonic::Status,
+        >;
         /// Acquires a lock as a detached hold, which needs neither a call nor this machine. It is valid for ttl_ms, which
         /// must be set; see Hold.valid_ms. Not with a job. Fails like Lock, and with FAILED_PRECONDITION if a member
         /// has no data directory.
@@ -2902,17 +3327,26 @@ pub mod agent_server {
         async fn forget_job(
             &self,
             request: tonic::Request<super::ForgetJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForgetJobResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetJobResponse>,
+            tonic::Status,
+        >;
         /// Pauses or resumes a job for the whole group. A run that has begun goes on. Fails with NOT_FOUND if there is no such job.
         async fn pause_job(
             &self,
             request: tonic::Request<super::PauseJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::PauseJobResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::PauseJobResponse>,
+            tonic::Status,
+        >;
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         async fn report_leftover(
             &self,
             request: tonic::Request<super::LeftoverRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeftoverResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::LeftoverResponse>,
+            tonic::Status,
+        >;
         /// Lists the members of the group and the other nodes that this agent knows. Dead nodes leave the list after an hour,
         /// unless the group is short of members.
         async fn members(
@@ -2942,7 +3376,8 @@ pub mod agent_server {
         /// Server streaming response type for the Subscribe method.
         type SubscribeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Rumor, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Returns the messages on a topic, or on all topics, that arrive from now on, including those published here.
         async fn subscribe(
@@ -2952,17 +3387,22 @@ pub mod agent_server {
         /// Server streaming response type for the PublishStream method.
         type PublishStreamStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::PublishedBatch, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
         async fn publish_stream(
             &self,
             request: tonic::Request<tonic::Streaming<super::PublishBatch>>,
-        ) -> std::result::Result<tonic::Response<Self::PublishStreamStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::PublishStreamStream>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Listen method.
         type ListenStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ListenEvent, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
         /// continues after the event, also at a restarted agent or at another one. The first event has only a cursor. If the
@@ -2988,7 +3428,10 @@ pub mod agent_server {
         async fn report_progress(
             &self,
             request: tonic::Request<super::Progress>,
-        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        >;
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         async fn send(
             &self,
@@ -2997,7 +3440,8 @@ pub mod agent_server {
         /// Server streaming response type for the SendStream method.
         type SendStreamStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SentBatch, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
         /// the same order, but the batches of answers can have other sizes. An error ends the call, and its outcome applies to
@@ -3009,7 +3453,8 @@ pub mod agent_server {
         /// Server streaming response type for the Deliveries method.
         type DeliveriesStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Delivery, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
         /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
@@ -3032,7 +3477,10 @@ pub mod agent_server {
         async fn last_view(
             &self,
             request: tonic::Request<super::LastViewRequest>,
-        ) -> std::result::Result<tonic::Response<super::LastViewResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::LastViewResponse>,
+            tonic::Status,
+        >;
         /// Removes a dead member from the member list of every agent. If it comes back, it joins again as usual. Fails with
         /// NOT_FOUND if no such member is known, and with FAILED_PRECONDITION if it is running, or if the group has no
         /// majority without it.
@@ -3044,7 +3492,10 @@ pub mod agent_server {
         async fn forget_dead(
             &self,
             request: tonic::Request<super::ForgetDeadRequest>,
-        ) -> std::result::Result<tonic::Response<super::ForgetDeadResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetDeadResponse>,
+            tonic::Status,
+        >;
         /// Changes the number of members that the group keeps, and returns once the group has agreed on it. Observers are
         /// then promoted, or members become observers. Fails with INVALID_ARGUMENT unless the size is from 3 to 64, and with
         /// UNAVAILABLE without a majority.
@@ -3068,7 +3519,8 @@ pub mod agent_server {
         /// Server streaming response type for the Drain method.
         type DrainStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Draining, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
         /// agent waits for, and ends when it has left. Cancelling the call does not stop the agent from leaving.
@@ -3081,7 +3533,10 @@ pub mod agent_server {
         async fn cancel_drain(
             &self,
             request: tonic::Request<super::CancelDrainRequest>,
-        ) -> std::result::Result<tonic::Response<super::CancelDrainResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::CancelDrainResponse>,
+            tonic::Status,
+        >;
         /// Stores a lock that this member has granted as a hold. The caller then releases the grant.
         async fn take_hold(
             &self,
@@ -3091,7 +3546,10 @@ pub mod agent_server {
         async fn renew_holds(
             &self,
             request: tonic::Request<super::RenewHoldsRequest>,
-        ) -> std::result::Result<tonic::Response<super::RenewHoldsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RenewHoldsResponse>,
+            tonic::Status,
+        >;
         /// Releases a hold whose client has stopped.
         async fn end_hold(
             &self,
@@ -3101,12 +3559,18 @@ pub mod agent_server {
         async fn finish_job(
             &self,
             request: tonic::Request<super::FinishJobRequest>,
-        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        >;
         /// Withdraws the run of a job whose client has not started.
         async fn withdraw_run(
             &self,
             request: tonic::Request<super::WithdrawRunRequest>,
-        ) -> std::result::Result<tonic::Response<super::FinishJobResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::FinishJobResponse>,
+            tonic::Status,
+        >;
         /// Returns the ids of the last ordered messages, for a member that lacks these messages after a restart of the group.
         async fn sent_ids(
             &self,
@@ -3116,7 +3580,10 @@ pub mod agent_server {
         async fn exchange_values(
             &self,
             request: tonic::Request<super::ExchangeValuesRequest>,
-        ) -> std::result::Result<tonic::Response<super::ExchangeValuesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Status,
+        >;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -3140,7 +3607,10 @@ pub mod agent_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3195,17 +3665,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Lock" => {
                     #[allow(non_camel_case_types)]
                     struct LockSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::ServerStreamingService<super::LockRequest> for LockSvc<T> {
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::LockRequest>
+                    for LockSvc<T> {
                         type Response = super::LockEvent;
                         type ResponseStream = T::LockStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::lock(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::lock(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3234,15 +3711,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Unlock" => {
                     #[allow(non_camel_case_types)]
                     struct UnlockSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::UnlockRequest> for UnlockSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::UnlockRequest>
+                    for UnlockSvc<T> {
                         type Response = super::UnlockResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UnlockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::unlock(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::unlock(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3271,15 +3754,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Decline" => {
                     #[allow(non_camel_case_types)]
                     struct DeclineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DeclineRequest> for DeclineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DeclineRequest>
+                    for DeclineSvc<T> {
                         type Response = super::UnlockResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeclineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::decline(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::decline(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3308,16 +3797,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportStopping" => {
                     #[allow(non_camel_case_types)]
                     struct ReportStoppingSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::StoppingRequest> for ReportStoppingSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::StoppingRequest>
+                    for ReportStoppingSvc<T> {
                         type Response = super::StoppingResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StoppingRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::report_stopping(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::report_stopping(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3346,15 +3840,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Deadline" => {
                     #[allow(non_camel_case_types)]
                     struct DeadlineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DeadlineRequest> for DeadlineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DeadlineRequest>
+                    for DeadlineSvc<T> {
                         type Response = super::DeadlineResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeadlineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::deadline(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::deadline(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3383,15 +3883,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Detach" => {
                     #[allow(non_camel_case_types)]
                     struct DetachSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LockRequest> for DetachSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LockRequest>
+                    for DetachSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LockRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::detach(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::detach(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3420,15 +3926,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Renew" => {
                     #[allow(non_camel_case_types)]
                     struct RenewSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for RenewSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for RenewSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::renew(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::renew(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3457,15 +3969,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Release" => {
                     #[allow(non_camel_case_types)]
                     struct ReleaseSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for ReleaseSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for ReleaseSvc<T> {
                         type Response = super::ReleaseResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::release(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::release(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3494,15 +4012,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Break" => {
                     #[allow(non_camel_case_types)]
                     struct BreakSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest> for BreakSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
+                    for BreakSvc<T> {
                         type Response = super::BreakResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BreakRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::r#break(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::r#break(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3531,16 +4055,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/BreakHolder" => {
                     #[allow(non_camel_case_types)]
                     struct BreakHolderSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest> for BreakHolderSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::BreakRequest>
+                    for BreakHolderSvc<T> {
                         type Response = super::BreakResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BreakRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::break_holder(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::break_holder(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3569,15 +4098,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Locks" => {
                     #[allow(non_camel_case_types)]
                     struct LocksSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LocksRequest> for LocksSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LocksRequest>
+                    for LocksSvc<T> {
                         type Response = super::LocksResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LocksRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::locks(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::locks(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3606,15 +4141,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Holders" => {
                     #[allow(non_camel_case_types)]
                     struct HoldersSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldersRequest> for HoldersSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldersRequest>
+                    for HoldersSvc<T> {
                         type Response = super::HoldersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::holders(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::holders(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3643,15 +4184,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Jobs" => {
                     #[allow(non_camel_case_types)]
                     struct JobsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::JobsRequest> for JobsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::JobsRequest>
+                    for JobsSvc<T> {
                         type Response = super::JobsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::JobsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::jobs(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::jobs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3680,16 +4227,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ForgetJob" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetJobRequest> for ForgetJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetJobRequest>
+                    for ForgetJobSvc<T> {
                         type Response = super::ForgetJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::forget_job(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::forget_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3718,15 +4270,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/PauseJob" => {
                     #[allow(non_camel_case_types)]
                     struct PauseJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::PauseJobRequest> for PauseJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::PauseJobRequest>
+                    for PauseJobSvc<T> {
                         type Response = super::PauseJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PauseJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::pause_job(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::pause_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3755,16 +4313,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportLeftover" => {
                     #[allow(non_camel_case_types)]
                     struct ReportLeftoverSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LeftoverRequest> for ReportLeftoverSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LeftoverRequest>
+                    for ReportLeftoverSvc<T> {
                         type Response = super::LeftoverResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LeftoverRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::report_leftover(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::report_leftover(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3793,15 +4356,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Members" => {
                     #[allow(non_camel_case_types)]
                     struct MembersSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::MembersRequest> for MembersSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::MembersRequest>
+                    for MembersSvc<T> {
                         type Response = super::MembersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::MembersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::members(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::members(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3830,15 +4399,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::StatusRequest> for StatusSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::StatusRequest>
+                    for StatusSvc<T> {
                         type Response = super::StatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3867,15 +4442,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Examine" => {
                     #[allow(non_camel_case_types)]
                     struct ExamineSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ExamineRequest> for ExamineSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ExamineRequest>
+                    for ExamineSvc<T> {
                         type Response = super::ExamineResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExamineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::examine(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::examine(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3904,15 +4485,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Diagnose" => {
                     #[allow(non_camel_case_types)]
                     struct DiagnoseSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::DiagnoseRequest> for DiagnoseSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::DiagnoseRequest>
+                    for DiagnoseSvc<T> {
                         type Response = super::Diagnosis;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DiagnoseRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::diagnose(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::diagnose(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3941,15 +4528,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Publish" => {
                     #[allow(non_camel_case_types)]
                     struct PublishSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::PublishRequest> for PublishSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::PublishRequest>
+                    for PublishSvc<T> {
                         type Response = super::PublishResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PublishRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::publish(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::publish(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3978,17 +4571,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Subscribe" => {
                     #[allow(non_camel_case_types)]
                     struct SubscribeSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::ServerStreamingService<super::SubscribeRequest> for SubscribeSvc<T> {
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::SubscribeRequest>
+                    for SubscribeSvc<T> {
                         type Response = super::Rumor;
                         type ResponseStream = T::SubscribeStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SubscribeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::subscribe(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::subscribe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4017,18 +4617,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/PublishStream" => {
                     #[allow(non_camel_case_types)]
                     struct PublishStreamSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::StreamingService<super::PublishBatch> for PublishStreamSvc<T> {
+                    impl<T: Agent> tonic::server::StreamingService<super::PublishBatch>
+                    for PublishStreamSvc<T> {
                         type Response = super::PublishedBatch;
                         type ResponseStream = T::PublishStreamStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::PublishBatch>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PublishBatch>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::publish_stream(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::publish_stream(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4057,17 +4663,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Listen" => {
                     #[allow(non_camel_case_types)]
                     struct ListenSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::ServerStreamingService<super::ListenRequest> for ListenSvc<T> {
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::ListenRequest>
+                    for ListenSvc<T> {
                         type Response = super::ListenEvent;
                         type ResponseStream = T::ListenStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListenRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::listen(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::listen(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4096,15 +4709,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Retain" => {
                     #[allow(non_camel_case_types)]
                     struct RetainSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::RetainRequest> for RetainSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::RetainRequest>
+                    for RetainSvc<T> {
                         type Response = super::PublishResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RetainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::retain(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::retain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4133,15 +4752,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Values" => {
                     #[allow(non_camel_case_types)]
                     struct ValuesSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ValuesRequest> for ValuesSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ValuesRequest>
+                    for ValuesSvc<T> {
                         type Response = super::ValuesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ValuesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::values(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::values(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4170,16 +4795,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ReportProgress" => {
                     #[allow(non_camel_case_types)]
                     struct ReportProgressSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::Progress> for ReportProgressSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::Progress>
+                    for ReportProgressSvc<T> {
                         type Response = super::ProgressResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::Progress>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::report_progress(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::report_progress(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4208,15 +4838,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Send" => {
                     #[allow(non_camel_case_types)]
                     struct SendSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::SendRequest> for SendSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::SendRequest>
+                    for SendSvc<T> {
                         type Response = super::SendResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SendRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::send(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::send(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4245,18 +4881,22 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/SendStream" => {
                     #[allow(non_camel_case_types)]
                     struct SendStreamSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::StreamingService<super::SendBatch> for SendStreamSvc<T> {
+                    impl<T: Agent> tonic::server::StreamingService<super::SendBatch>
+                    for SendStreamSvc<T> {
                         type Response = super::SentBatch;
                         type ResponseStream = T::SendStreamStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::SendBatch>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::send_stream(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::send_stream(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4285,20 +4925,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Deliveries" => {
                     #[allow(non_camel_case_types)]
                     struct DeliveriesSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::ServerStreamingService<super::DeliveriesRequest>
-                        for DeliveriesSvc<T>
-                    {
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::DeliveriesRequest>
+                    for DeliveriesSvc<T> {
                         type Response = super::Delivery;
                         type ResponseStream = T::DeliveriesStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeliveriesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::deliveries(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::deliveries(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4327,15 +4971,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Force" => {
                     #[allow(non_camel_case_types)]
                     struct ForceSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForceRequest> for ForceSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForceRequest>
+                    for ForceSvc<T> {
                         type Response = super::ForceResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::force(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::force(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4364,15 +5014,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/LastView" => {
                     #[allow(non_camel_case_types)]
                     struct LastViewSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LastViewRequest> for LastViewSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LastViewRequest>
+                    for LastViewSvc<T> {
                         type Response = super::LastViewResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LastViewRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::last_view(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::last_view(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4401,15 +5057,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Forget" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetRequest> for ForgetSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetRequest>
+                    for ForgetSvc<T> {
                         type Response = super::ForgetResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::forget(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::forget(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4438,16 +5100,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ForgetDead" => {
                     #[allow(non_camel_case_types)]
                     struct ForgetDeadSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ForgetDeadRequest> for ForgetDeadSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetDeadRequest>
+                    for ForgetDeadSvc<T> {
                         type Response = super::ForgetDeadResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ForgetDeadRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::forget_dead(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::forget_dead(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4476,15 +5143,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Resize" => {
                     #[allow(non_camel_case_types)]
                     struct ResizeSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ResizeRequest> for ResizeSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::ResizeRequest>
+                    for ResizeSvc<T> {
                         type Response = super::ResizeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ResizeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::resize(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::resize(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4513,15 +5186,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Join" => {
                     #[allow(non_camel_case_types)]
                     struct JoinSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::JoinRequest>
+                    for JoinSvc<T> {
                         type Response = super::JoinResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::JoinRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::join(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::join(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4550,15 +5229,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Leave" => {
                     #[allow(non_camel_case_types)]
                     struct LeaveSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::LeaveRequest> for LeaveSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::LeaveRequest>
+                    for LeaveSvc<T> {
                         type Response = super::LeaveResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LeaveRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::leave(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::leave(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4587,17 +5272,24 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/Drain" => {
                     #[allow(non_camel_case_types)]
                     struct DrainSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::ServerStreamingService<super::DrainRequest> for DrainSvc<T> {
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::DrainRequest>
+                    for DrainSvc<T> {
                         type Response = super::Draining;
                         type ResponseStream = T::DrainStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DrainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::drain(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::drain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4626,16 +5318,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/CancelDrain" => {
                     #[allow(non_camel_case_types)]
                     struct CancelDrainSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::CancelDrainRequest> for CancelDrainSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::CancelDrainRequest>
+                    for CancelDrainSvc<T> {
                         type Response = super::CancelDrainResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CancelDrainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::cancel_drain(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::cancel_drain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4664,15 +5361,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/TakeHold" => {
                     #[allow(non_camel_case_types)]
                     struct TakeHoldSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::TakeHoldRequest> for TakeHoldSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::TakeHoldRequest>
+                    for TakeHoldSvc<T> {
                         type Response = super::Hold;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TakeHoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::take_hold(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::take_hold(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4701,16 +5404,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/RenewHolds" => {
                     #[allow(non_camel_case_types)]
                     struct RenewHoldsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::RenewHoldsRequest> for RenewHoldsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::RenewHoldsRequest>
+                    for RenewHoldsSvc<T> {
                         type Response = super::RenewHoldsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RenewHoldsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::renew_holds(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::renew_holds(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4739,15 +5447,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/EndHold" => {
                     #[allow(non_camel_case_types)]
                     struct EndHoldSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest> for EndHoldSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldRequest>
+                    for EndHoldSvc<T> {
                         type Response = super::ReleaseResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::HoldRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::end_hold(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::end_hold(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4776,16 +5490,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/FinishJob" => {
                     #[allow(non_camel_case_types)]
                     struct FinishJobSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::FinishJobRequest> for FinishJobSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::FinishJobRequest>
+                    for FinishJobSvc<T> {
                         type Response = super::FinishJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FinishJobRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::finish_job(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::finish_job(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4814,16 +5533,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/WithdrawRun" => {
                     #[allow(non_camel_case_types)]
                     struct WithdrawRunSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::WithdrawRunRequest> for WithdrawRunSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::WithdrawRunRequest>
+                    for WithdrawRunSvc<T> {
                         type Response = super::FinishJobResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::WithdrawRunRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::withdraw_run(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::withdraw_run(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4852,15 +5576,21 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/SentIds" => {
                     #[allow(non_camel_case_types)]
                     struct SentIdsSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::SentIdsRequest> for SentIdsSvc<T> {
+                    impl<T: Agent> tonic::server::UnaryService<super::SentIdsRequest>
+                    for SentIdsSvc<T> {
                         type Response = super::SentIdsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SentIdsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Agent>::sent_ids(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::sent_ids(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4889,16 +5619,23 @@ pub mod agent_server {
                 "/roundelay.client.v1.Agent/ExchangeValues" => {
                     #[allow(non_camel_case_types)]
                     struct ExchangeValuesSvc<T: Agent>(pub Arc<T>);
-                    impl<T: Agent> tonic::server::UnaryService<super::ExchangeValuesRequest> for ExchangeValuesSvc<T> {
+                    impl<
+                        T: Agent,
+                    > tonic::server::UnaryService<super::ExchangeValuesRequest>
+                    for ExchangeValuesSvc<T> {
                         type Response = super::ExchangeValuesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExchangeValuesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Agent>::exchange_values(&inner, request).await };
+                            let fut = async move {
+                                <T as Agent>::exchange_values(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4924,16 +5661,25 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
