@@ -120,12 +120,12 @@ impl<'a> Causes<'a> {
 
     /// The usual remedies for an agent that cannot work, such as `force` and `join`, are wrong during an upgrade.
     fn waits_for_upgrade(&self) -> bool {
-        let Evidence { status, mismatches, .. } = self.evidence;
-        let is_refused = |member| mismatches.iter().any(|other| other.name().as_str() == member);
+        let evidence = self.evidence;
+        let status = evidence.status;
 
         // A refused observer does not explain why the members have lost their majority.
-        let lacks_member = self.evidence.members().any(is_refused);
-        let lacks_group = self.evidence.members().next().is_none();
+        let lacks_member = evidence.members().any(|member| evidence.has_other_protocol(member));
+        let lacks_group = evidence.members().next().is_none();
         let is_stopped = !status.quorum || status.changing;
         status.joins_other.is_some() || (is_stopped && (lacks_member || lacks_group))
     }
