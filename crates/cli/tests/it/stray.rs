@@ -217,8 +217,9 @@ fn former_group_does_not_take_back_a_stray_that_joins() {
     // The chosen group answers later than the former one calls.
     group[0].signal("STOP");
     let mut join = group.spawn(1, "join");
-    group[2].wait_stderr("has given up the group of web3");
-    group[3].wait_stderr("has given up the group of web4");
+    // The stray logs each refusal. A caller that has just logged another failure may stay silent.
+    group[1].wait_stderr("has given up the group of web3");
+    group[1].wait_stderr("has given up the group of web4");
     group[0].signal("CONT");
 
     join.finish().ok();
