@@ -89,6 +89,10 @@ pub struct Agent {
     #[arg(long, value_name = "N", requires = "join", value_parser = expected)]
     pub expect: Option<usize>,
 
+    /// With --join dns:NAME: only the agents with these names create the group, and all others wait for it
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "expect")]
+    pub founders: Vec<String>,
+
     /// Address of this machine to listen on; the other agents must be able to reach it [default:
     /// 127.0.0.1:7464, or the address in FILE]
     #[arg(long, value_name = "HOST[:PORT]", value_parser = valid_address)]
@@ -124,6 +128,15 @@ pub struct Agent {
 
     #[command(flatten)]
     pub security: Security,
+
+    /// Also serve this local user, given by name or id. Root, the agent's user and the members of its Unix group
+    /// are always served
+    #[arg(long, value_name = "USER", value_delimiter = ',')]
+    pub allow_user: Vec<String>,
+
+    /// Let other machines read /metrics without the key
+    #[arg(long)]
+    pub public_metrics: bool,
 
     /// Also serve local commands at this Unix socket. They name it with --agent PATH
     #[arg(long, value_name = "PATH", value_parser = path())]

@@ -25,10 +25,14 @@ const LOCK: &[Section] = &[
 ];
 
 const AGENT: &[Section] = &[
-    ("Group", &["name", "listen", "join"], &["advertise", "expect", "zone", "observer"]),
+    (
+        "Group",
+        &["name", "listen", "join"],
+        &["advertise", "expect", "founders", "zone", "observer"],
+    ),
     ("Storage", &["data-dir", "durable"], &[]),
     ("Security", &["group-key"], &["ca", "cert", "cert-key", "insecure"]),
-    ("Socket", &[], &["socket", "socket-mode", "socket-only"]),
+    ("Access", &[], &["allow-user", "public-metrics", "socket", "socket-mode", "socket-only"]),
     ("Locks", &[], &["lease", "drain", "fence-above"]),
     ("Logs", &[], &["log", "log-format", "output"]),
 ];
