@@ -50,7 +50,7 @@ BEFORE_TOPIC = {
 BEFORE_EXAMPLE = {
     r"unlock deploy": f'roundelay lock deploy --renew "$id" || {DETACH}',
     r"^roundelay (sim replay|trace export)": f"rm -rf runs *.rec; {RECORD}",
-    r"^roundelay agent": "rm -rf data",
+    r"^roundelay agent": "rm -rf .local/state",
     r"my\.txt": "roundelay sim story --help | sed -n '/# The holder dies/,/until/p' > my.txt",
 }
 #: The answers to the questions of a program without flags.
@@ -61,6 +61,7 @@ SCRIPTS = "backup.sh db.sh search.sh train.sh deploy.sh apply.sh update-proxy.sh
 
 def prepare_machine() -> None:
     socket.sethostname("p1")
+    os.environ["XDG_STATE_HOME"] = str(Path(".local/state").resolve())
     script = """PATH=$PATH:/usr/sbin:/sbin
         ip address add 10.0.0.1/8 dev lo
         mount -t tmpfs none /usr/local/share"""
@@ -122,8 +123,6 @@ def check_end(example: str, terminal: Terminal) -> None:
         # A story without one of its rules ends with the violation that it is meant to show.
         shows_violation = "story" in example and "--without" in example
         assert done.returncode in (0, int(shows_violation)), printed
-    # An agent without a data directory delays its first lock, and says so.
-    assert "--data-dir" not in done.stderr, printed
 
 
 def main(topic: str, examples: list[str]) -> None:
@@ -131,7 +130,7 @@ def main(topic: str, examples: list[str]) -> None:
     terminal, agent = Terminal("user"), Terminal("agent")
 
     # All clients use the agent that the first help suggests.
-    first_agent = next(it for it in help_examples(help_text("roundelay", "")) if " agent " in it)
+    first_agent = next(it for it in help_examples(help_text("roundelay", "")) if "agent" in it.split())
     if not topic or "--agent <" in help_text("roundelay", topic):
         start_agent(agent, first_agent)
         examples = [it for it in examples if it != first_agent]
@@ -142,9 +141,9 @@ def main(topic: str, examples: list[str]) -> None:
             if re.search(pattern, example):
                 terminal.run(script).check_returncode()
         if topic == "leave":
-            start_agent(agent, f"{first_agent}{number}")
+            start_agent(agent, f"{first_agent} --data-dir data{number}")
         if other := re.search(r"--agent (\S+)", example):
-            start_agent(Terminal("other"), f"{first_agent}-other --listen {other[1]}")
+            start_agent(Terminal("other"), f"{first_agent} --listen {other[1]}")
 
         if re.search(f"{SERVERS}|{LONG}", example):
             check_start(example)

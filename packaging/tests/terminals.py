@@ -39,7 +39,7 @@ class Terminal:
 
     def __init__(self, name: str) -> None:
         self._home = Path(name if name in AGENTS else ".").resolve()
-        self._env = os.environ | {"HOME": str(self._home)}
+        self._env = os.environ | {"HOME": str(self._home), "XDG_STATE_HOME": "", "STATE_DIRECTORY": ""}
         if name in AGENTS:
             self._env["ROUNDELAY_AGENT"] = AGENTS[name]
 

@@ -9,6 +9,12 @@ from fakes import FakeAgent
 from processes import Agent, Machine, group
 
 
+@pytest.fixture(autouse=True)
+def _own_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keeps agents and readers out of the real home."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "xdg"))
+
+
 @pytest.fixture(scope="session")
 def pair() -> Iterator[list[Agent]]:
     with group(2) as agents:

@@ -44,6 +44,8 @@ pub struct Readiness {
     forgotten_until: Time,
     /// The same according to a member, with the id of its group.
     reported_wait: Option<(u64, Time)>,
+    /// The end of the wait for earlier holders with which the agent has started. None until it is in a group.
+    start_wait: Option<Time>,
     /// The last view, and when the leases of the members that it has removed end.
     leases_end: Option<(u64, Time)>,
     lacks_majority: bool,
@@ -78,14 +80,19 @@ impl Readiness {
     }
 
     /// Notes a view of the group with this id. Returns whether to ask an earlier member for [`Self::forgotten_for`].
+    ///
+    /// `delays_locks` says that the node waits a lease in this view, before it grants a lock that nobody knows.
     pub fn on_view(
         &mut self,
         number: u64,
         lease: Duration,
+        delays_locks: bool,
         group_id: Option<u64>,
         now: Time,
     ) -> bool {
-        let is_first = self.leases_end.replace((number, now + longest_elsewhere(lease))).is_none();
+        let leases_end = now + longest_elsewhere(lease);
+        let is_first = self.leases_end.replace((number, leases_end)).is_none();
+        self.start_wait.get_or_insert(if delays_locks { leases_end } else { now });
         if !is_first || !self.is_stateless {
             return false;
         }
@@ -108,7 +115,9 @@ impl Readiness {
 
     /// Like [`Self::on_wait_of_member`], for an observer that may be promoted in this group.
     pub fn on_wait_of_group(&mut self, group_id: u64, left: Duration, now: Time) {
-        self.reported_wait = Some((group_id, now + longest_elsewhere(left)));
+        let end = now + longest_elsewhere(left);
+        self.reported_wait = Some((group_id, end));
+        self.start_wait.get_or_insert(if left.is_zero() { now } else { end });
     }
 
     /// Notes that the own node has lost or regained its majority.
@@ -351,12 +360,24 @@ impl Readiness {
         Reason::Behind.before(self.resumes_until, facts.now)
     }
 
+    /// Whether the waits at the start of the agent are over (A6).
+    fn start(&self, facts: &Facts) -> Verdict {
+        Reason::Outside.when(facts.path == Path::Own && self.start_wait.is_none())?;
+        self.discovery(facts)?;
+
+        // An observer is ready before its promotion, and stays so while it asks an earlier member.
+        let forgotten =
+            if self.reported_wait.is_none() { self.forgotten_until } else { Time::ZERO };
+        Reason::Forgotten.before(forgotten.max(self.start_wait.unwrap_or_default()), facts.now)
+    }
+
     fn serve(&self, facts: &Facts) -> Verdict {
         let is_own = facts.path == Path::Own;
         Reason::Stray.when(self.group(facts).is_err_and(|doubt| doubt.reason == Reason::Stray))?;
         self.majority(facts)?;
         Reason::Searching.when(is_own && facts.join_check == JoinCheck::Running)?;
         Reason::Refused.when(facts.is_refused)?;
+        self.start(facts)?;
 
         // An agent that has caught up stays ready. Otherwise one publisher on a slow link would make all others unready.
         let Some(CatchUp { began, .. }) = self.catch_up else { return Ok(()) };

@@ -457,13 +457,14 @@ impl Fleet {
         let mut flags = self.join_flags(at);
 
         flags.push(self.key_flag().unwrap_or_else(|| "--insecure".into()));
-        if *storage != Storage::Memory {
+        if *storage == Storage::Memory {
+            flags.push("--in-memory".into());
+        } else {
             flags.push(format!("--data-dir={}/data", machine.dir.display()));
+            flags.push(format!("--durable={}", *storage == Storage::Durable));
         }
         if *is_observer {
             flags.push("--observer".into());
-        } else if *storage == Storage::Durable {
-            flags.push("--durable".into());
         }
         flags
     }

@@ -1,6 +1,6 @@
 //! The command line of the agent.
 
-use clap::{Arg, Args, Command, builder::TypedValueParser, parser::ValueSource};
+use clap::{Arg, ArgAction, Args, Command, builder::TypedValueParser, parser::ValueSource};
 use roundelay::{Group, Name};
 use roundelay_client::address::{Address, has_directory};
 use roundelay_program::args::{
@@ -114,17 +114,26 @@ pub struct Agent {
 
     /// Start the fencing tokens of a new group above N, because a resource remembers tokens of a group that no
     /// longer exists
-    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with = "observer", value_parser = fence_above)]
+    #[arg(long, value_name = "N", conflicts_with_all = ["observer", "in_memory"], value_parser = fence_above)]
     pub fence_above: Option<u64>,
 
-    /// Remember the group across restarts in this directory; each agent needs its own
+    /// Directory for the data of this agent; each agent needs its own [default: below ~/.local/state/roundelay]
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub data_dir: Option<PathBuf>,
 
-    /// Keep messages from `roundelay send` in the data directory, too. With this flag on every agent, they
-    /// survive a power failure of the whole group. Each message then waits for two disk writes
-    #[arg(long, requires = "data_dir")]
+    /// Save each message of `roundelay send` before it is confirmed. With --durable=false, `send` is faster, and a
+    /// power failure of the whole group loses its messages
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
+    #[arg(default_value = "true", default_missing_value = "true", hide_possible_values = true)]
     pub durable: bool,
+
+    /// Use no data directory, and forget everything at a restart
+    #[arg(long, conflicts_with_all = ["data_dir", "durable"])]
+    pub in_memory: bool,
+
+    /// Run a throwaway agent for tests: it reads no settings, keeps nothing, joins nobody, and takes a free port
+    #[arg(long, conflicts_with_all = ["join", "data_dir", "durable", "fence_above", "config"])]
+    pub dev: bool,
 
     #[command(flatten)]
     pub security: Security,
@@ -164,6 +173,13 @@ pub struct Agent {
 
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+impl Agent {
+    /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks. A throwaway agent has none.
+    pub(crate) fn is_stateless(&self) -> bool {
+        self.data_dir.is_none() && !self.dev
+    }
 }
 
 /// Accepts an address, and keeps it as written.

@@ -14,7 +14,7 @@ use crate::{event_log::EventLog, message_log::MessageLog, options::Options};
 use anyhow::Context as _;
 use observer::Upstream;
 use roundelay::{
-    FailedLink, Name, Node, NodeId, PeerState, View,
+    FailedLink, Installed, Name, Node, NodeId, PeerState, View,
     core::{stack::Status, time::longest_elsewhere},
     host::clock::wall_time,
 };
@@ -76,14 +76,16 @@ impl GroupState {
         }
     }
 
-    pub(crate) fn note_view(self: &Arc<Self>, view: &View) {
+    pub(crate) fn note_view(self: &Arc<Self>, installed: &Installed) {
+        let view = &installed.view;
         self.leases_end.send_replace(wall_time() + longest_elsewhere(view.lease));
 
         let group_id =
             self.node.plan().filter(|plan| plan.view == view.number).map(|plan| plan.group_id);
+        let delays_locks = installed.joins && is_among_oldest(view, self.node.name());
         let mut asks = false;
         self.readiness.send_modify(|it| {
-            asks = it.on_view(view.number, view.lease, group_id, self.node.now());
+            asks = it.on_view(view.number, view.lease, delays_locks, group_id, self.node.now());
         });
 
         if asks {
@@ -178,6 +180,13 @@ impl GroupState {
         let failed = if is_alone { self.node.failed_links() } else { Vec::new() };
         failed.into_iter().filter(|link| link.peer.is_none() && link.is_refused)
     }
+}
+
+/// Whether this member may belong to the older half, which creates the tokens of locks that nobody knows.
+fn is_among_oldest(view: &View, name: &Name) -> bool {
+    let own = view.position(name.id()).map_or(0, |at| view.members[at].incarnation);
+    let older = view.members.iter().filter(|member| member.incarnation < own).count();
+    older < view.len().div_ceil(2)
 }
 
 /// Reads the status of an agent that may be in any group. The caller sets the time limit.

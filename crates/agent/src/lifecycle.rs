@@ -2,6 +2,7 @@
 
 mod daemon;
 mod decision;
+mod dev;
 mod dns_bootstrap;
 mod exit;
 mod fleet;
@@ -14,6 +15,7 @@ mod rejoin;
 pub(crate) mod reload;
 mod startup;
 mod stop;
+mod storage;
 
 use crate::{
     args::Agent,
@@ -58,6 +60,7 @@ pub fn run(
 pub fn check(mut args: Agent) -> LocalBoxFuture<'static, anyhow::Result<()>> {
     Box::pin(async move {
         Entrance::check(&args)?;
+        storage::choose(&mut args)?;
 
         // These steps would open the data directory, which belongs to the agent that may be running.
         let data_dir = args.data_dir.take();
@@ -71,13 +74,19 @@ pub fn check(mut args: Agent) -> LocalBoxFuture<'static, anyhow::Result<()>> {
 }
 
 async fn run_until_exit(
-    args: Agent,
+    mut args: Agent,
     context: Context,
     level: Level,
     read_settings: ReadSettings,
 ) -> anyhow::Result<()> {
     let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
+    let free_port = dev::take_free_port(&mut args)?;
+    let default_dir = storage::choose(&mut args)?;
+    if let Some(dir) = &default_dir {
+        storage::create(dir)?;
+        context.output.line(format!("data directory: {}", dir.display())).await;
+    }
     let hosts = remember_hosts(args.data_dir.as_deref().map(hosts_file::load).unwrap_or_default());
 
     let mut entrance = Entrance::open(&args)?;
@@ -89,7 +98,10 @@ async fn run_until_exit(
         () = list.changed(), if list.file().is_some() => None,
     };
 
-    let exit = if let Some(startup) = prepared {
+    let exit = if let Some(mut startup) = prepared {
+        if let Some(port) = free_port {
+            startup.listen_at(port);
+        }
         Box::pin(serve(&args, startup, &context, &mut entrance, reload, Some(hosts), None)).await
     } else {
         entrance.server.close().await;
@@ -148,7 +160,7 @@ async fn serve(
     tokio::spawn(lease::report(
         args.lease,
         Arc::clone(&group),
-        args.data_dir.is_some(),
+        args.is_stateless(),
         context.output.clone(),
     ));
     // Clients need the member of an observer until they have released their locks.

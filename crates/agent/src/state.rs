@@ -23,7 +23,9 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
-use roundelay::{Delivered, Deliveries, Guest, Node, PublishError, Rumors, SendError, Topic, View};
+use roundelay::{
+    Delivered, Deliveries, Guest, Installed, Node, PublishError, Rumors, SendError, Topic,
+};
 use roundelay_program::Shutdown;
 use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
@@ -216,8 +218,8 @@ impl AgentState {
     }
 
     /// Notes that a view has begun.
-    pub fn note_view(&self, view: &View) {
-        self.group.note_view(view);
+    pub fn note_view(&self, installed: &Installed) {
+        self.group.note_view(installed);
         self.calls.status.roster.note_view();
     }
 

@@ -206,7 +206,13 @@ impl StatusSource {
                 )
             }
             Reason::NoMajority => "cannot reach a majority of the group".into(),
+            Reason::Searching if self.joins.is_empty() => {
+                "starting: a former group may still find this agent".into()
+            }
             Reason::Searching => "checking that --join leads to the group of this agent".into(),
+            Reason::Forgotten => {
+                "starting: locks from before the start have to expire first".into()
+            }
             Reason::Behind => "fetching the values of the group".into(),
             _ => "not in a group".into(),
         }

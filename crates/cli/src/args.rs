@@ -30,7 +30,7 @@ const RATE_MAX: f64 = 100_000.0;
 #[command(after_help = "\
 Examples:
   roundelay demo --tour                   watch five agents survive faults
-  roundelay agent --data-dir data         start a group; in another terminal:
+  roundelay agent                         start a group; in another terminal:
   roundelay lock nightly -- ./backup.sh   run a command on one machine at a time
   roundelay publish deploys 'web 2.1'     publish a message to every machine
   roundelay send 'config v7'              send one; all see the same order

@@ -6,6 +6,9 @@
 
 mod file;
 mod typed;
+mod variables;
+
+pub(crate) use variables::{unknown_to_agent, unknown_to_commands};
 
 use clap::{
     Arg, ArgAction, Args as _, Command, FromArgMatches as _, ValueHint,
@@ -165,7 +168,7 @@ fn find(all: &Command) -> Result<Found<'_>, Usage> {
     let is_agent = command.get_name() == "agent";
     let known = if is_agent { agent_settings(command) } else { client_settings(command) };
     let words = Typed::new(command, &line[1..]);
-    if known.is_empty() || words.asks_for_help() {
+    if known.is_empty() || words.asks_for_help() || (is_agent && words.has("dev")) {
         return Ok(Found::default());
     }
 
@@ -280,10 +283,10 @@ fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     excludes(one, other) || excludes(other, one)
 }
 
-/// The settings of the agent: all of its flags except `--config`.
+/// The settings of the agent: all of its flags except `--config` and `--dev`.
 fn agent_settings(agent: &Command) -> Vec<&Arg> {
     let flags = agent.get_arguments().filter(|arg| arg.get_long().is_some());
-    flags.filter(|arg| name(arg) != "config").collect()
+    flags.filter(|arg| !matches!(name(arg), "config" | "dev")).collect()
 }
 
 /// The settings of a command that uses an agent; none for other commands.
@@ -314,6 +317,11 @@ pub(crate) fn variable(name: &str) -> String {
 
 fn is_switch(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::SetTrue)
+}
+
+/// Whether this is a switch that only a value turns off, as in `--durable=false`.
+fn is_on_by_default(arg: &Arg) -> bool {
+    arg.get_default_values() == ["true"]
 }
 
 /// Refuses an unknown key and suggests a similar one.
@@ -391,7 +399,7 @@ fn path_in<'v>(arg: &Arg, value: &'v str) -> Option<&'v Path> {
 
 /// Returns a value as its flag takes it. A path is relative to `dir`.
 fn resolve(arg: &Arg, value: &str, dir: &Path) -> Result<String, String> {
-    if is_switch(arg) {
+    if is_switch(arg) || is_on_by_default(arg) {
         return switch(value).map(|is_on| is_on.to_string());
     }
 

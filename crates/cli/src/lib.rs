@@ -69,7 +69,14 @@ fn start() -> anyhow::Result<ExitCode> {
         return commands::run_witness();
     }
 
-    let (command, line) = args::parser::parse_own()?;
+    let (mut command, line) = args::parser::parse_own()?;
+    if let Command::Program(Program::Agent(args)) = &mut command
+        && args.dev
+    {
+        // Without these flags, the log would follow the environment.
+        args.log.get_or_insert_with(|| "warn".into());
+        args.log_format.get_or_insert(Format::Human);
+    }
     if let Command::Maelstrom(args) = command {
         return maelstrom::run(args);
     }
@@ -106,6 +113,7 @@ async fn run(command: Command, line: &[OsString], terminal: &Terminal) -> anyhow
         Command::Program(program) => run_program(program, terminal).await,
         Command::Client(command) => {
             log::start(None, None)?;
+            config::unknown_to_commands().iter().for_each(|warning| log::print_warning(warning));
             Box::pin(commands::run(command, line)).await
         }
         Command::Chat(args) => chat::run(args).await,
@@ -136,6 +144,7 @@ async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<
     let ended = match config::show(&Cli::command(), config) {
         Ok(Settings { file, list, flaw, agent_flags }) => {
             output.report(Answer::Settings { file, settings: list }).await;
+            config::unknown_to_agent().iter().for_each(|warning| log::print_warning(warning));
 
             // The command line of the agent may add what is missing, so this is no error.
             if flaw.is_none()
@@ -180,6 +189,9 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
     let console = Console::new(input, output.clone(), shutdown);
     let ended = match program {
         Program::Agent(args) => {
+            if !args.dev {
+                config::unknown_to_agent().iter().for_each(|warning| log::print_warning(warning));
+            }
             let read_settings = || config::values(&Cli::command());
             roundelay_agent::run(args, console.context(), level, read_settings).await
         }

@@ -366,7 +366,7 @@ impl Order {
     fn forward(&self, delivered: &Delivered) {
         let copy = match delivered {
             Delivered::View(installed) => {
-                self.state.note_view(&installed.view);
+                self.state.note_view(installed);
                 Delivered::View(Arc::clone(installed))
             }
             Delivered::Message(delivery) => Delivered::Message(delivery.clone()),

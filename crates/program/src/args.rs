@@ -7,7 +7,7 @@ mod path;
 mod security;
 
 pub use number::{decimal, number, whole};
-pub use path::{QUOTED, check_path, path};
+pub use path::{QUOTED, check_path, path, state_dir_variable};
 pub use security::{Keys, Security};
 
 use clap::{Arg, Args, ValueEnum};

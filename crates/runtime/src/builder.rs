@@ -126,6 +126,13 @@ impl Builder {
         self
     }
 
+    /// Lets a node without a data directory grant holds of any length. That is safe only if it never restarts.
+    #[doc(hidden)]
+    pub fn throwaway(mut self, is_throwaway: bool) -> Self {
+        self.options.is_throwaway = is_throwaway;
+        self
+    }
+
     /// Refuses links to nodes whose profiles do not fit this one.
     #[doc(hidden)]
     pub fn profile(mut self, profile: Arc<dyn Profile>) -> Self {

@@ -38,6 +38,7 @@ pub(crate) struct Plan {
 
 /// The settings that need no conversion. [`Builder`](crate::Builder) documents them.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the settings are independent")]
 pub(crate) struct Options {
     pub(crate) listen: String,
     pub(crate) listener: Option<Arc<Port>>,
@@ -49,6 +50,7 @@ pub(crate) struct Options {
     pub(crate) check_join: Option<Vec<String>>,
     pub(crate) durable: bool,
     pub(crate) snapshots: bool,
+    pub(crate) is_throwaway: bool,
     pub(crate) evict_slow: Option<Duration>,
     pub(crate) record: Option<PathBuf>,
     pub(crate) event_mailboxes: Vec<Arc<Mailbox<Event>>>,

@@ -13,7 +13,7 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
         return Ok(observed(
-            "no --data-dir, so the agent does not remember its group after a restart",
+            "--in-memory, so the agent does not remember its group after a restart",
         ));
     };
     let took = Duration::from_micros(*sync_us);

@@ -24,7 +24,7 @@ pub fn embargo(status: &StatusResponse) -> Option<String> {
 
     let left = lasting(wait_ms.next_multiple_of(1000));
     Some(format!(
-        "a new group grants locks in {left}, because without --data-dir it cannot know whether earlier commands still run"
+        "a new group grants locks in {left}, because with --in-memory it cannot know whether earlier commands still run"
     ))
 }
 

@@ -258,7 +258,7 @@ impl Daemon<'_> {
 
     async fn on_view(&mut self, installed: &Installed) {
         let view = &installed.view;
-        self.state.note_view(view);
+        self.state.note_view(installed);
 
         let shown = self.monitor.describe_change(view).unwrap_or_else(|| {
             format!("in the group; view {}: {}", view.number, member_names(view).join(" "))

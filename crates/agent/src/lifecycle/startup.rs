@@ -14,7 +14,9 @@ use crate::{
     options::Options,
     server::entrance::Entrance,
 };
-use roundelay::{Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger};
+use roundelay::{
+    Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger, host::net::Port,
+};
 use roundelay_agent_core::readiness::DISCOVERY_TIME;
 use roundelay_client::address::Address;
 use roundelay_program::{
@@ -73,6 +75,11 @@ impl Startup {
         Ok(Self { routes: Some(routes), record, ..Self::new(args, listing, knows_group) })
     }
 
+    /// Makes the node use a port that is open already.
+    pub(super) fn listen_at(&mut self, port: Port) {
+        self.listing.listener = Some(port);
+    }
+
     /// Starts the node. It hands the connections of clients over to `guests`.
     pub(super) async fn start(
         &mut self,
@@ -119,7 +126,7 @@ impl Startup {
 
     fn configure(&self, args: &Agent, mut builder: Builder) -> Builder {
         if !args.observer {
-            builder = builder.group(self.group(args)).durable(args.durable);
+            builder = builder.group(self.group(args)).durable(args.durable).throwaway(args.dev);
         }
         if let Some(address) = &self.listing.advertise {
             builder = builder.advertise(address.to_string());
@@ -150,8 +157,9 @@ impl Startup {
             list: JoinList::new(&args.join, self.name().as_str()),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
-            creates_alone: self.decision == Decision::CreateAlone,
-            is_stateless: args.data_dir.is_none(),
+            // No former group looks for a throwaway agent.
+            creates_alone: self.decision == Decision::CreateAlone && !args.dev,
+            is_stateless: args.is_stateless(),
             is_classic: false,
             lease_ms: args.lease.chosen_ms(),
             relays: self.peers.list.iter().map(address).zip(relays).collect(),
@@ -231,7 +239,7 @@ impl Startup {
             .fences_above(args.fence_above.unwrap_or(0));
 
         // Every restart of this agent creates a group. A joiner would keep it alive beside the previous one.
-        if self.decision == Decision::CreateAlone && args.data_dir.is_none() {
+        if self.decision == Decision::CreateAlone && args.is_stateless() {
             group = group.delay_joins(DISCOVERY_TIME);
         }
         if let Some(zone) = &args.zone {

@@ -226,7 +226,7 @@ pub(crate) fn explain(error: &HoldError) -> Status {
         _ => Code::Unavailable,
     };
     let advice = match error {
-        HoldError::NoDisk(_) => Explanation::either(" (--data-dir)", ""),
+        HoldError::NoDisk(_) => Explanation::either(" (remove --in-memory)", ""),
         HoldError::Running(_) => Explanation::either(" (`roundelay unlock --break`)", ""),
         _ => "".into(),
     };

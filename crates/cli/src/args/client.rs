@@ -371,8 +371,7 @@ Examples:
   roundelay deliveries --as applier --exec ./apply.sh
       run a program for each message, which it reads from stdin
 
-An agent keeps the last 10,000 messages in memory and fetches them from the other members after a \
-restart. With --data-dir and --durable they are also on disk and survive a restart of all agents.")]
+An agent keeps the last 10,000 messages. They are on disk, and survive a power failure of all machines.")]
 pub(crate) struct Deliveries {
     /// Start at this position, or at the oldest message that the agent still has [default: the next message; with --once, the oldest]
     #[arg(long, value_name = "N", value_parser = number(1..=u64::MAX))]

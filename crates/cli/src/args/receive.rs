@@ -4,14 +4,9 @@ use clap::{Args, ValueEnum};
 use roundelay_client::streams::subscription_name;
 use roundelay_program::{
     Usage,
-    args::{check_path, duration, number, path},
+    args::{duration, number, path, state_dir_variable},
 };
-use std::{
-    env,
-    ffi::OsString,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
 #[derive(Default, Args)]
@@ -80,15 +75,9 @@ pub(crate) enum OnFailure {
 impl Receive {
     /// Returns the directory that the user has chosen for `--as`. Without a name, a wrong variable stops nothing.
     pub(crate) fn state_dir(&self) -> Result<Option<PathBuf>, Usage> {
-        const VARIABLE: &str = "ROUNDELAY_STATE_DIR";
-
-        let is_used = self.name.is_some() && self.state_dir.is_none();
-        let Some(dir) = env::var_os(VARIABLE).filter(|dir| is_used && !dir.is_empty()) else {
-            return Ok(self.state_dir.clone());
-        };
-
-        check_path(Path::new(&dir), Path::new(""))
-            .map_err(|why| Usage(format!("{VARIABLE}: {why}")))?;
-        Ok(Some(dir.into()))
+        if self.name.is_some() && self.state_dir.is_none() {
+            return state_dir_variable();
+        }
+        Ok(self.state_dir.clone())
     }
 }

@@ -57,7 +57,7 @@ pub(crate) struct Top {
 pub(crate) enum Config {
     /// Print the settings that an agent would get from this shell, and their sources
     #[command(after_help = "\
-Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
+Every flag of `roundelay agent` is a setting, except --dev. A flag on the command line overrides the environment, \
 which overrides the file:
 
   --data-dir /var/lib/roundelay      ROUNDELAY_DATA_DIR=/var/lib/roundelay
@@ -140,7 +140,7 @@ Examples:
       write group.key, readable only by you
   scp group.key web2:
       copy it to every machine
-  roundelay agent --data-dir data --listen 10.0.0.4 --group-key group.key
+  roundelay agent --listen 10.0.0.4 --group-key group.key
 
 To replace the key of a running group, use a file that contains both keys. An agent presents the first \
 key and trusts both, and reads the file again every ten seconds:

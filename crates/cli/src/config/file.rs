@@ -57,7 +57,7 @@ impl File {
         for path in defaults.iter().map(Path::new) {
             match path.metadata() {
                 Ok(_) => return Self::read(path.into()),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound => check_links(path)?,
                 // Not every user may read the file.
                 Err(_) if !is_agent => {}
                 Err(error) => {
@@ -79,6 +79,20 @@ impl File {
     pub(super) fn dir(&self) -> &Path {
         self.path.as_deref().and_then(Path::parent).unwrap_or(Path::new(""))
     }
+}
+
+/// Fails if a missing file is behind a link, as when its volume is not mounted yet.
+fn check_links(path: &Path) -> Result<(), Usage> {
+    let mut broken = path.ancestors().filter(|it| !it.exists());
+    let Some((link, target)) = broken.find_map(|it| Some((it, it.read_link().ok()?))) else {
+        return Ok(());
+    };
+
+    Err(Usage(format!(
+        "cannot read the settings: {} is a link to {}, which does not exist; restore that, or remove the link",
+        link.display(),
+        target.display()
+    )))
 }
 
 /// Fails if this user may not enter the working directory, which hides whether it has a file of settings.

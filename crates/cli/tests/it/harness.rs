@@ -27,7 +27,7 @@ mod starvation;
 pub(crate) mod terminal;
 pub(crate) mod web;
 
-pub(crate) use dir::{Dir, PROGRAM};
+pub(crate) use dir::{Dir, IN_MEMORY, PROGRAM};
 pub(crate) use group::Group;
 pub(crate) use ports::free_ports;
 pub(crate) use process::*;

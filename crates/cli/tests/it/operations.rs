@@ -8,6 +8,7 @@ mod bootstrap;
 mod certificates;
 mod crowd;
 mod current;
+mod defaults;
 mod deploy;
 mod doctor;
 mod drain;

@@ -6,13 +6,18 @@ use super::{
     ledger::Ledger,
     position::decode,
 };
-use crate::{api::v1, connection::Misconfigured, explanation::Explanation, link::RETRY_DELAY};
+use crate::{
+    api::v1,
+    connection::Misconfigured,
+    explanation::Explanation,
+    link::RETRY_DELAY,
+    state_dir::{self, file_name},
+};
 use anyhow::Context as _;
 use roundelay::file::{self, Staged};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
-    env,
     fs::{self, File, TryLockError},
     path::{Path, PathBuf},
 };
@@ -65,7 +70,7 @@ impl Place {
         name: &str,
         subject: &str,
     ) -> Result<Self, Misconfigured> {
-        let dir = dir.map(Path::to_owned).or_else(default_dir).ok_or_else(|| {
+        let dir = dir.map(Path::to_owned).or_else(state_dir::default).ok_or_else(|| {
             Misconfigured(Explanation::either(
                 "--as needs a directory, and this user has no home; add --state-dir DIR",
                 "a named stream needs a directory, and this user has no home; set `state_dir`",
@@ -272,19 +277,6 @@ fn check_expanded(dir: &Path) -> Result<(), Misconfigured> {
     Ok(())
 }
 
-/// The state directory of a systemd service, or that of the user.
-fn default_dir() -> Option<PathBuf> {
-    let variable = |name| env::split_paths(&env::var_os(name)?).find(|path| path.is_absolute());
-    let user = variable("XDG_STATE_HOME").or_else(|| Some(env::home_dir()?.join(".local/state")));
-    variable("STATE_DIRECTORY").or_else(|| Some(user?.join("roundelay")))
-}
-
-/// Escapes the characters that have a meaning in a path.
-fn file_name(name: &str) -> String {
-    let name = name.replace('%', "%25").replace('/', "%2F");
-    name.strip_prefix('.').map_or_else(|| name.clone(), |rest| format!("%2E{rest}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -296,7 +288,7 @@ mod tests {
         history::{Fingerprint, Group, OrderPosition},
     };
     use roundelay_fuzz::check;
-    use std::path::Component;
+    use std::{env, path::Component};
 
     #[test]
     fn journal_survives_a_crash_and_ends_with_its_subscriber() {

@@ -98,7 +98,9 @@ pub(super) async fn start(
     if index > 0 {
         command.args(["--join", &addresses[0]]);
     }
-    command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
+    // A `--data-dir` among the flags overrides this setting.
+    command.env_clear().env("ROUNDELAY_IN_MEMORY", "true");
+    command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let mut child = command.spawn().context("cannot start an agent")?;
 
     while child.try_wait()?.is_none() {

@@ -39,9 +39,9 @@ pub(super) async fn run(args: BenchHolds) -> anyhow::Result<ExitCode> {
     let mut agents = Vec::new();
     for index in 0..addresses.len() {
         let data_dir = format!("--data-dir={}", dir.0.join(index.to_string()).display());
-        let role = if index < members { data_dir.as_str() } else { "--observer" };
+        let flags: &[&str] = if index < members { &[&data_dir] } else { &["--observer"] };
         let (agent, mut calls) =
-            in_time("the start of an agent", Box::pin(start(&addresses, index, &[role]))).await??;
+            in_time("the start of an agent", Box::pin(start(&addresses, index, flags))).await??;
         agents.push(agent);
 
         // Further agents would only observe.

@@ -1,5 +1,6 @@
 //! The parser of every path in a flag, a variable or a settings file.
 
+use crate::Usage;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use std::{
     env,
@@ -47,6 +48,15 @@ pub fn check_path(path: &Path, dir: &Path) -> Result<(), String> {
         // The command reports other errors when it uses the path.
         Ok(true) | Err(_) => Ok(()),
     }
+}
+
+/// The directory that `ROUNDELAY_STATE_DIR` names, if that is set.
+pub fn state_dir_variable() -> Result<Option<PathBuf>, Usage> {
+    const NAME: &str = "ROUNDELAY_STATE_DIR";
+    let Some(dir) = env::var_os(NAME).filter(|dir| !dir.is_empty()) else { return Ok(None) };
+
+    check_path(Path::new(&dir), Path::new("")).map_err(|why| Usage(format!("{NAME}: {why}")))?;
+    Ok(Some(dir.into()))
 }
 
 /// What to write instead of a path that begins with `~`.

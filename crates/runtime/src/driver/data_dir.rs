@@ -59,6 +59,8 @@ pub(super) struct DataDir {
     /// The state that the previous instance has saved. The driver takes it when it starts.
     saved: Option<Saved>,
     saved_holds: Option<SavedHolds>,
+    /// The number of a save of holds that a throwaway node has yet to confirm.
+    discarded_holds: Option<u64>,
     /// Whether writing has failed. The node has stopped then.
     has_failed: bool,
     journal: Option<Journal>,
@@ -97,7 +99,10 @@ enum State {
 
 impl DataDir {
     pub(super) fn open(plan: &Plan, driver: &DriverWaker) -> Result<Self, StartError> {
-        let Some(dir) = &plan.options.data_dir else { return Ok(Self::default()) };
+        let Some(dir) = &plan.options.data_dir else {
+            let saved_holds = plan.options.is_throwaway.then(SavedHolds::default);
+            return Ok(Self { saved_holds, ..Self::default() });
+        };
         let storage = Arc::new(Storage::open(dir, &plan.name)?);
         let record = storage.load()?;
         let saved_holds = storage.load_holds()?;
@@ -131,6 +136,7 @@ impl DataDir {
             holds: Some(holds.map_err(StartError::System)?),
             saved: record.map(|record| Saved { record, log }),
             saved_holds: Some(saved_holds),
+            discarded_holds: None,
             has_failed: false,
             journal,
             speed: Some(SpeedTest::start(dir).map_err(StartError::System)?),
@@ -218,8 +224,9 @@ impl DataDir {
 
     /// Queues a change of the holds. [`Self::poll_holds_saved`] reports when it is on disk.
     pub(super) fn save_holds(&mut self, save: Save) {
-        if let Some(holds) = &mut self.holds {
-            holds.push(save);
+        match &mut self.holds {
+            Some(holds) => holds.push(save),
+            None => self.discarded_holds = Some(save.number),
         }
     }
 
@@ -259,6 +266,9 @@ impl DataDir {
         &mut self,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<u64, StorageError>> {
+        if let Some(number) = self.discarded_holds.take() {
+            return Poll::Ready(Ok(number));
+        }
         self.holds.as_mut().map_or(Poll::Pending, |holds| holds.poll_saved(cx))
     }
 

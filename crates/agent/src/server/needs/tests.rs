@@ -50,7 +50,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::strays,         "refuse refuse refuse  refuse warn   warn   warn   -      no"),
         ],
         Some(Reason::Searching) => vec![
-            (Agent::creates_alone,  "wait   wait   wait    wait   wait   wait   wait   -      yes"),
+            (Agent::creates_alone,  "wait   wait   wait    wait   wait   wait   wait   -      no"),
             (Agent::checks_join,    "wait   wait   wait    wait   wait   wait   wait   -      no"),
         ],
         Some(Reason::Outside) => vec![
@@ -65,7 +65,8 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::has_minority,   "-      -      -       -      warn   warn   warn   -      no"),
         ],
         Some(Reason::Forgotten) => vec![
-            (Agent::forgets,        "wait   -      -       -      -      -      -      -      yes"),
+            (Agent::forgets,        "wait   -      -       -      -      -      -      -      no"),
+            (Agent::restarts_alone, "-      -      -       -      -      -      -      -      no"),
         ],
         Some(Reason::Behind) => vec![
             (Agent::returns,        "-      -      -       -      wait   -      -      -      no"),
@@ -154,7 +155,7 @@ struct Agent {
 impl Agent {
     fn joined(creates_alone: bool, is_stateless: bool) -> Self {
         let mut readiness = Readiness::new(Time::ZERO, creates_alone, is_stateless);
-        readiness.on_view(1, Duration::from_secs(5), None, Time::ZERO);
+        readiness.on_view(1, Duration::from_secs(5), false, None, Time::ZERO);
 
         let mut progress = Progress::default();
         progress.is_informed = true;
@@ -212,6 +213,12 @@ impl Agent {
 
     fn forgets(&mut self) {
         *self = Self::joined(false, true);
+    }
+
+    fn restarts_alone(&mut self) {
+        self.readiness = Readiness::new(Time::ZERO, false, false);
+        self.readiness.on_view(2, Duration::from_secs(5), true, None, Time::ZERO);
+        self.pass(0);
     }
 
     fn hands_over(&mut self) {

@@ -48,7 +48,7 @@ recorded the success, or that the job was not due or is paused. $ROUNDELAY_SCHED
 2027-01-04T02:00:00+01:00, and $ROUNDELAY_ATTEMPT counts its runs from 1.
 
 Time to live: a moment after the grant, all members store the lock, and the agent keeps renewing it. COMMAND is stopped if \
-nobody has renewed the lock for almost --ttl. A --ttl above the default, and --detach, need a --data-dir on every member.
+nobody has renewed the lock for almost --ttl. A --ttl above the default, and --detach, fail if a member runs with --in-memory.
 
 Detached locks: --detach prints only the id on stdout. With --output json, it and --renew print an object there instead:
   {\"event\":\"detached\",\"lock\":\"deploy\",\"hold\":\"…\",\"fence\":4,\"slot\":null,…}
@@ -79,12 +79,11 @@ number of the signal. After SIGINT, roundelay ends by SIGINT as well.";
 /// For `roundelay agent`.
 pub(super) const AGENT: &str = "\
 Examples:
-  roundelay agent --data-dir data
+  roundelay agent
       create a group on this machine
-  roundelay agent --data-dir data --group-key group.key --join machines.txt
+  roundelay agent --group-key group.key --join machines.txt
       run this on every machine; the file has one `name host port` per line
-  roundelay agent --data-dir data --group-key group.key --listen 10.0.0.5 \\
-      --join 10.0.0.4
+  roundelay agent --group-key group.key --listen 10.0.0.5 --join 10.0.0.4
       join a group through any of its agents
 
 The agent runs until Ctrl-C, SIGTERM or `roundelay leave`. Other commands on this machine use it without a key, and \
@@ -98,13 +97,13 @@ file, the group starts when all of its machines are running. A DNS name that res
 Seven agents of a new group are members, and the others observe. An observer replaces a member that dies or leaves. \
 Commands work in the same way on both. `roundelay resize` changes the number of members.
 
-Restarts: an agent with --data-dir returns to its group by itself, with or without --join. One without it should always \
-have --join with the addresses of other members. If an agent dies, the group removes it and continues. It joins again when \
+Restarts: an agent keeps its data in a directory, which it names at its start, and returns to its group by itself. \
+If an agent dies, the group removes it and continues. It joins again when \
 it restarts under the same name. SIGTERM spares the commands that hold locks through the agent: they go on if it is back \
 within a few seconds. It stops only those whose locks cannot outlive it, unless --drain lets it wait for them. `roundelay leave` \
 stops all of them, unless it has --drain.
 
-Settings: every flag can also be set in roundelay.toml or as an environment variable, such as ROUNDELAY_DATA_DIR for \
+Settings: every flag but --dev can also be set in roundelay.toml or as an environment variable, such as ROUNDELAY_DATA_DIR for \
 --data-dir. `roundelay config show --help` explains that, and SIGHUP.
 
 Networks: an agent that the others cannot dial can still be a member if it can dial all of them.

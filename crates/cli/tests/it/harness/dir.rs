@@ -13,6 +13,9 @@ use std::{
 /// The program under test.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_roundelay");
 
+/// An empty value of this variable gives an agent its default storage.
+pub(crate) const IN_MEMORY: &str = "ROUNDELAY_IN_MEMORY";
+
 /// A temporary directory. Its methods take command lines, which [`words`] splits.
 pub(crate) struct Dir(PathBuf);
 
@@ -60,12 +63,16 @@ impl Dir {
     }
 
     /// Prepares a command of any program, without the log settings of the test's environment.
+    ///
+    /// Its state directory is in this one. An agent gets `--in-memory` as a setting, which `--data-dir` overrides.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>, line: &str) -> Command {
         let mut command = Command::new(program);
         command.args(words(line)).current_dir(&self.0);
         for name in ["RUST_LOG", "ROUNDELAY_LOG", "ROUNDELAY_LOG_FORMAT"] {
             command.env_remove(name);
         }
+        command.env_remove("STATE_DIRECTORY").env_remove("ROUNDELAY_STATE_DIR");
+        command.env("XDG_STATE_HOME", self.join("xdg")).env(IN_MEMORY, "true");
         command
     }
 

@@ -1,0 +1,18 @@
+//! The port of `roundelay agent --dev`.
+
+use crate::args::Agent;
+use anyhow::Context as _;
+use roundelay::host::net::Port;
+use std::net::{Ipv4Addr, TcpListener};
+
+/// Opens a free loopback port for `--dev`, unless `--listen` names one, and enters its address into the flags.
+pub(super) fn take_free_port(args: &mut Agent) -> anyhow::Result<Option<Port>> {
+    if !args.dev || args.listen.is_some() {
+        return Ok(None);
+    }
+
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+        .context("cannot listen on 127.0.0.1; add --listen with an address of this machine")?;
+    args.listen = Some(listener.local_addr()?.to_string());
+    Ok(Some(Port::Real(listener)))
+}
