@@ -281,8 +281,9 @@ impl Group {
         let members = view.len();
         self.drive_order(Input::Command(multicast::Command::Restore { view, cut }), cx);
 
-        let stopped = if self.has_log() { None } else { record.stopped.clone() };
-        if let Some(report) = self.order_report(members).or(stopped) {
+        // The saved report also counts beside a log that lacks the view, as when the node has just been made durable.
+        // All members had delivered its messages before they stopped, so the next cut needs none of them (R11).
+        if let Some(report) = self.order_report(members).or_else(|| record.stopped.clone()) {
             self.change.command(change::Command::Remember(report), cx);
         }
     }
