@@ -1,7 +1,7 @@
 # A group of three agents. For any other number, change "replicas" and --expect before the first start.
+# With fewer than three, also remove the missing pods from --founders.
 #
 # Later, scale the set: the group keeps up to seven members, and further agents observe.
-# - Scale up only while the group runs. Otherwise, three new pods can create a second group.
 # - Change "replicas" here, too. Otherwise, the next `kubectl apply` resets the number, and deletes all further pods at once.
 # - Change --expect to that number before this file creates a group again.
 # - If you scale below three, run `roundelay forget POD` for each pod that is gone, because the group still counts on its vote.
@@ -85,9 +85,11 @@ spec:
             - --listen=0.0.0.0
             - --join=dns:roundelay
             - --expect=3 # the number of replicas when the group is created; later ones join it
+            - --founders=roundelay-0,roundelay-1,roundelay-2 # no group is created without these, so new pods never start a second one
             - --drain=1h
             - --group-key=/etc/roundelay/group.key
             - --data-dir=/var/lib/roundelay/data
+            - --public-metrics # Prometheus has no key
           ports:
             - {name: agent, containerPort: 7464}
           # The commands end with their pod, so the agent waits for all of them. The next pod gets its volume, so the agent

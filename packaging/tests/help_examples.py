@@ -31,6 +31,7 @@ MOMENT = 0.3
 REFUSED = {
     "forget web3": "web3",
     "force": "web3",
+    "init": "already knows a group",
     "join": "keeps its group",
     "leave --cancel": "does not drain",
 }

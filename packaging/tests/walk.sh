@@ -1,5 +1,5 @@
 #!/bin/sh
-# The README's "Three machines" with the installed program, on loopback and in an empty directory.
+# The README's "Three machines" with the installed program, in an empty directory. On loopback, it needs no `init`.
 # Usage: walk.sh HOST:PORT HOST:PORT HOST:PORT
 set -eu
 home=$(mktemp -d)

@@ -186,11 +186,22 @@ impl Fleet {
             return;
         }
 
+        let mut all = self.flags(at);
+        all.extend(flags.iter().map(ToString::to_string));
+        let is_first = all.iter().all(|flag| !flag.starts_with("--join"));
+
+        self.launch(at, all);
+        if is_first {
+            self.init_in_background(at);
+        }
+    }
+
+    fn launch(&mut self, at: usize, flags: Vec<String>) {
         self.note(at, "start");
         self.relist(at);
-        self.hosts[at].flags = self.flags(at);
+
         let host = &mut self.hosts[at];
-        host.flags.extend(flags.iter().map(ToString::to_string));
+        host.flags = flags;
         host.request = Request::Run;
         host.may_fail = host.machine.disk().is_full;
         host.printed.clear();

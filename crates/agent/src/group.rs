@@ -3,15 +3,18 @@
 mod clock;
 mod gate;
 mod hand_over;
+mod init;
 pub(crate) mod observer;
 pub(crate) mod probe;
 pub(crate) mod recovery;
 pub(crate) mod route;
 mod second_group;
+mod stakes;
 pub(crate) mod stray;
 
 use crate::{event_log::EventLog, message_log::MessageLog, options::Options};
 use anyhow::Context as _;
+use init::InitGate;
 use observer::Upstream;
 use roundelay::{
     FailedLink, Installed, Name, Node, NodeId, PeerState, View,
@@ -42,6 +45,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 pub(crate) struct GroupState {
     node: Node,
+    pub(crate) init: InitGate,
     pub(crate) stray: StrayGate,
     pub(crate) route: Route,
     pub(crate) events: Arc<EventLog>,
@@ -64,6 +68,7 @@ impl GroupState {
         let upstream = Upstream::new(node.clone(), options.joins.clone(), log, readiness.clone());
 
         Self {
+            init: InitGate::new(node.clone(), options.needs_init),
             stray: StrayGate::new(node.clone(), options.list.clone()),
             route: Route::new(node.clone(), upstream, options.relays.clone()),
             node,

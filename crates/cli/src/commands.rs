@@ -3,6 +3,7 @@
 mod admin;
 pub(crate) mod calls;
 pub(crate) mod doctor;
+mod first_process;
 mod force;
 mod forget;
 mod front;
@@ -38,7 +39,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         Client::Lock(args) if !args.command.is_empty() => {
             Ok(front::call(&args, line).await?.code.into())
         }
-        _ if init::is_first_process() => init::run().await,
+        _ if first_process::is_current() => first_process::run().await,
         Client::Lock(args) => holds::without_command(args).await,
         Client::Unlock(args) => unlock::run(args).await,
         Client::Holds(args) => holds::show(args).await,
@@ -53,6 +54,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,
         Client::Jobs(args) => jobs::run(args).await,
+        Client::Init(args) => init::run(args).await,
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => force::run(args).await,
         Client::Join(args) => admin::join(args).await,

@@ -218,6 +218,8 @@ pub enum Command {
     /// Agree when others use [`Command::StartWithout`]. This is only safe for a node without a data
     /// directory.
     AllowAbsent,
+    /// Like [`Command::Start`]. If this node lists only itself, the fences of its group exceed this one.
+    StartAbove(u64),
 }
 
 /// Events of the bootstrap.

@@ -563,7 +563,7 @@ impl Stack {
                 cx.send_many(&members.into(), question);
             }
             (command, Some(group)) => group.on_command(command, cx),
-            (Command::Start | Command::StartWithout(_), None) => {
+            (Command::Start | Command::StartWithout(_) | Command::StartAbove(_), None) => {
                 cx.emit(bootstrap::Event::Refused(bootstrap::StartError::NoGroup).into());
             }
             (Command::Force(_), None) => {

@@ -88,7 +88,14 @@ impl Node {
     /// This attempt has failed, but another member may have created the group. If the node stops first, or only
     /// [joins](crate::Group::join) or [observes](Node::observes), the error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
     pub async fn start_group(&self) -> Result<View, bootstrap::StartError> {
-        self.create_group(None).await
+        self.create_group(stack::Command::Start).await
+    }
+
+    /// Like [`Node::start_group`]. If this node lists only itself, the fencing tokens exceed `fence`, which is at most
+    /// [`Group::FENCES_ABOVE_MAX`](crate::Group::FENCES_ABOVE_MAX).
+    #[doc(hidden)]
+    pub async fn start_group_above(&self, fence: u64) -> Result<View, bootstrap::StartError> {
+        self.create_group(stack::Command::StartAbove(fence)).await
     }
 
     /// Creates the group without these members, even if an earlier start waits for them. The others
@@ -102,7 +109,7 @@ impl Node {
         &self,
         absent: impl IntoIterator<Item = Name>,
     ) -> Result<View, bootstrap::StartError> {
-        self.create_group(Some(absent.into_iter().collect())).await
+        self.create_group(stack::Command::StartWithout(absent.into_iter().collect())).await
     }
 
     /// Lets other members create the group [without absent members](Node::start_without). Do not
@@ -324,12 +331,12 @@ impl Node {
         self.shared().failure.get()
     }
 
-    async fn create_group(&self, absent: Option<Vec<Name>>) -> Result<View, bootstrap::StartError> {
+    async fn create_group(&self, command: stack::Command) -> Result<View, bootstrap::StartError> {
         if self.shared().joins.is_some() || self.observes() {
             return Err(bootstrap::StartError::NoGroup);
         }
 
-        let answer = self.ask(|reply| Request::Start { absent, reply }).await;
+        let answer = self.ask(|reply| Request::Start { command: command.into(), reply }).await;
         answer.unwrap_or(Err(bootstrap::StartError::NoGroup))
     }
 

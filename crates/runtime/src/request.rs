@@ -38,8 +38,11 @@ pub(crate) type Reply<T, E> = oneshot::Sender<Result<T, E>>;
 
 /// A request that the driver can always accept.
 pub(crate) enum Request {
-    /// Creates the group, possibly without some members that are not running.
-    Start { absent: Option<Vec<Name>>, reply: Reply<View, bootstrap::StartError> },
+    /// Creates the group, with one of the commands for that.
+    Start {
+        command: Box<roundelay_core::stack::Command>,
+        reply: Reply<View, bootstrap::StartError>,
+    },
     /// Lets other members create the group without absent members.
     AllowAbsent,
     /// Recovers the group without a quorum.

@@ -74,6 +74,7 @@ impl Wording<'_> {
             stack::Command::StartWithout(absent) => {
                 format!("start the group without {}", names(absent))
             }
+            stack::Command::StartAbove(fence) => format!("start the group above fence {fence}"),
             stack::Command::AllowAbsent => "agree to starts without absent members".into(),
             stack::Command::Jobs(command) => jobs::command(command),
             stack::Command::Scheduler(command) => scheduler::command(command),

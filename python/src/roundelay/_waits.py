@@ -158,6 +158,11 @@ def _obstacle(status: _api.Proto) -> str | None:
 
 
 def _way_in(status: _api.Proto) -> str:
+    if status.awaits_init:
+        return (
+            "if its group exists, restart it with --join and the address of a member. "
+            "Only if there is no group yet, create one on this machine: roundelay init"
+        )
     if status.majority.needs:
         return f"a majority needs {status.majority.needs}"
     if status.waiting_for:

@@ -101,6 +101,7 @@ impl Fleet {
         flags: &[&str],
     ) -> mpsc::Receiver<String> {
         let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
+        flags.push("--in-memory".into());
         flags.extend(self.key_flag());
 
         let (printed, lines) = mpsc::channel();

@@ -1,16 +1,35 @@
 //! The file, the DNS name and the addresses through which agents find each other.
 
-use super::{Fleet, Host, List};
+use super::{Fleet, Host, List, calls, connect};
+use roundelay_client::api::v1;
 use std::fs;
 
 pub(crate) const DNS_NAME: &str = "fleet.test";
 
+async fn init(fence_above: u64) -> Result<(), String> {
+    connect().await;
+
+    let mut calls = calls().await.map_err(|error| error.to_string())?;
+    let answer = calls.init(v1::InitRequest { fence_above }).await;
+    answer.map(drop).map_err(|status| status.message().into())
+}
+
 impl Fleet {
-    /// Starts the first machine of [`List::Addresses`] as at its first start, without `--join`.
+    /// Starts a machine of [`List::Addresses`] without `--join`, and runs no `init`.
     pub(crate) fn start_without_list(&mut self, at: usize) {
-        self.hosts[at].flags.clear();
-        self.start(at);
-        assert!(self.hosts[at].flags.iter().all(|flag| !flag.starts_with("--join")));
+        let mut flags = self.flags(at);
+        flags.retain(|flag| !flag.starts_with("--join"));
+        self.launch(at, flags);
+    }
+
+    /// Runs `roundelay init` on a machine.
+    pub(crate) fn init(&mut self, at: usize, fence_above: u64) -> Result<(), String> {
+        self.run(at, init(fence_above))
+    }
+
+    /// Runs `roundelay init` in the background. An agent on loopback needs none, and refuses it.
+    pub(super) fn init_in_background(&mut self, at: usize) {
+        self.spawn(at, init(0));
     }
 
     pub(super) fn join_flags(&self, at: usize) -> Vec<String> {

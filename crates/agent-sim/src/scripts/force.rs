@@ -78,6 +78,33 @@ fn machine_returns_after_a_restart_and_force() {
     });
 }
 
+/// The witness n2 has gone on with n1, and then alone. n0 knows nothing of that.
+#[test]
+fn force_refuses_beside_a_silent_witness() {
+    for (dead, anyway) in [(&["n1", "n2"][..], false), (&["n1"], true)] {
+        on_fleet(Setup::of(3), |fleet| {
+            fleet.kill(2);
+            fleet.wait(secs(10));
+            fleet.kill(0);
+            fleet.start_all(&[2]);
+            fleet.stop(&[1]);
+            fleet.discard(1);
+
+            fleet.cut_off(&[2]);
+            fleet.start(0);
+            fleet.wait(secs(10));
+            let request = ForceRequest { dead: vec!["n1".into()], ..<_>::default() };
+            let refusal = fleet.force(0, request).unwrap_err().to_string();
+            assert!(refusal.contains("the witness n2 does not answer"), "{refusal}");
+
+            fleet.discard(2);
+            let dead = dead.iter().map(ToString::to_string).collect();
+            fleet.force(0, ForceRequest { dead, anyway, ..<_>::default() }).unwrap();
+            fleet.lock(0, "recovered");
+        });
+    }
+}
+
 #[test]
 fn restarted_member_does_not_follow_old_copies() {
     on_fleet(durable(), |fleet| {

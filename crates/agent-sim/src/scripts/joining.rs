@@ -1,5 +1,7 @@
 //! Agents create a group, or find their way back to one.
 
+mod creation;
+
 use super::{before_start, on_fleet};
 use crate::{
     fleet::{DNS_NAME, List, Setup, Storage},

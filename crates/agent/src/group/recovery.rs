@@ -1,13 +1,15 @@
 //! Serves `roundelay force` on any machine: finds the agent with the newest data, and lets that one recover the group.
 
 use super::{
+    init::check_fence,
     probe::{Failure, Fate, Probe, probe},
     route::RETRY_DELAY,
+    stakes::has_data,
     stray::refusal,
 };
 use futures_util::{StreamExt as _, future::join_all, stream};
 use roundelay::{
-    ForceError, Group, Name, Node,
+    ForceError, Name, Node,
     core::{change, gossip::Member},
     roles::storage_of,
 };
@@ -28,7 +30,7 @@ pub(crate) const ASKED_AT_ONCE: usize = 64;
 
 const NO_DATA: &str = "no running agent has the data of a member or a former member; start one that has. Only if none is \
                        left, stop all agents, move their data directories away, and create a new group with \
-                       `roundelay agent --fence-above`";
+                       `roundelay init --fence-above`";
 
 /// What the running agents know about the end of their group.
 pub(crate) struct Inquiry {
@@ -178,6 +180,31 @@ impl Inquiry {
         self.position_of_witness(node).await.is_some_and(|other| other > own)
     }
 
+    /// Fails unless the witness is declared dead, or answers without newer data.
+    ///
+    /// Suppose A and B are the members, and C is their witness. A crashes, B goes on with C, and then leaves the group to
+    /// it. A returns while C is cut off. B is indeed gone for good, but a recovery at A would grant the locks that C holds.
+    async fn check_witness_answers(&self, node: &Node, dead: &[String]) -> Result<(), String> {
+        let witness = &self.last.witness;
+        if witness.is_empty() || witness == node.name().as_str() || dead.contains(witness) {
+            return Ok(());
+        }
+
+        let known = node.members().await.into_iter().find(|it| it.name.as_str() == witness);
+        match probe(witness, &known.map(|it| it.address).unwrap_or_default()).await {
+            Ok(answer) if answer.stored > Some(self.last.view) => Err(format!(
+                "the witness {witness} has gone on without this agent, and has newer data. Repair the link to it, or run \
+                 `roundelay doctor` there"
+            )),
+            Ok(_) => Ok(()),
+            Err(_) => Err(format!(
+                "the witness {witness} does not answer. It may have newer data, and may still grant locks. Start \
+                 {witness} or repair its network, which may restore the majority without a loss. Only if it is switched \
+                 off for good, add it to --dead"
+            )),
+        }
+    }
+
     /// Fails if a recovery would give up messages that only the witness has.
     async fn check_witness(&self, node: &Node) -> Result<(), String> {
         if !self.is_witness_ahead(node).await {
@@ -290,7 +317,13 @@ pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
         has_left: last.has_left,
         durable_position: last.durable_position,
         witness: last.witness.map(|name| name.to_string()).unwrap_or_default(),
+        has_data: None,
     }
+}
+
+/// Like [`last_view`], for another agent.
+pub(crate) async fn describe(node: &Node) -> v1::LastViewResponse {
+    v1::LastViewResponse { has_data: has_data(node).await, ..last_view(node).await }
 }
 
 /// Recovers the group, at this agent or at one with newer data. `addresses` has those of the members to declare dead.
@@ -299,12 +332,7 @@ pub(crate) async fn force(
     request: v1::ForceRequest,
     addresses: BTreeMap<String, String>,
 ) -> Result<v1::ForceResponse, Status> {
-    if request.fence_above > Group::FENCES_ABOVE_MAX {
-        return Err(invalid(format!(
-            "the largest possible fence_above is {}",
-            Group::FENCES_ABOVE_MAX
-        )));
-    }
+    check_fence(request.fence_above)?;
 
     // `--anyway` does not skip this: the agent has answered, and the probes below cover only the named members.
     if let Some(other) = node.mismatches().first() {
@@ -328,6 +356,7 @@ pub(crate) async fn force(
     checked.retain(|name, _| !blank.contains(name));
     check_dead(node, &checked).await?;
     if !request.anyway {
+        inquiry.check_witness_answers(node, &request.dead).await.map_err(refusal)?;
         inquiry.check_witness(node).await.map_err(refusal)?;
     }
 

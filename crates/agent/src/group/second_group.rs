@@ -104,6 +104,7 @@ impl SecondGroup {
             name: other.node,
             address,
             listed: true,
+            ..<_>::default()
         })
     }
 }

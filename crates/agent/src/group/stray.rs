@@ -125,6 +125,6 @@ fn to_api(Contact { address, name, .. }: Contact) -> v1::OtherGroup {
     v1::OtherGroup {
         name: name.map(|name| name.to_string()).unwrap_or_default(),
         address,
-        listed: false,
+        ..<_>::default()
     }
 }

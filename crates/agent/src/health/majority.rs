@@ -8,7 +8,7 @@ use super::{
 };
 use roundelay_client::{
     api::{
-        obstacle::unanswered,
+        obstacle::{INIT_REMEDY, unanswered},
         v1::{Promotion, member::State},
     },
     description::{Description, observed},
@@ -19,7 +19,7 @@ const NO_MAJORITY: &str = "cannot reach a majority of the group";
 pub(super) const CHECK_THIS_MACHINE: &str = "Check the network and the firewall of this machine first, and run `roundelay doctor` on another one";
 const NOT_CUT_OFF: &str = "and not merely cut off from this machine";
 const NEW_GROUP: &str = "stop all agents, move their data directories away, and create a new group. Start its first \
-                         agent without --join, and give it --fence-above with the largest fencing token that your \
+                         agent without --join, and give `roundelay init` --fence-above with the largest fencing token that your \
                          resources have seen";
 const FORMER_MEMBER: &str = "The other machines have older data and lack the last fencing token, so a recovery needs \
                              --fence-above if your resources check tokens";
@@ -34,6 +34,9 @@ impl Evidence<'_> {
         }
         if let Some(problem) = self.unfinished_change() {
             return Err(problem);
+        }
+        if status.awaits_init {
+            return Err(observed("knows no group, and has no --join").with_hint(INIT_REMEDY));
         }
         if status.view == 0 {
             return Err(self.outside());

@@ -8,7 +8,7 @@ use roundelay::{
     core::{bootstrap, tokenring::first_view_above},
 };
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::address::Address;
+use roundelay_client::{address::Address, api::obstacle::INIT_REMEDY};
 use roundelay_program::{
     Shutdown, Usage,
     node::{Context, Monitor, Program, Timer, member_names},
@@ -23,6 +23,15 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 const JOIN_CHECK: Duration = Duration::from_secs(5);
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
+
+/// The warning for a new group with such fencing tokens.
+pub const ROUNDED_FENCES: &str = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
+                                  point round them, and should read `fence_text`";
+
+/// Whether the fencing tokens of this view are too large for floating-point numbers.
+pub fn has_rounded_fences(view: u64) -> bool {
+    view >= first_view_above(JSON_EXACT)
+}
 
 /// The event loop state of a running agent.
 pub(super) struct Daemon<'a> {
@@ -125,6 +134,10 @@ impl Program for Daemon<'_> {
             return self.show_awaited().await;
         }
 
+        if self.state.group.init.is_awaited().await {
+            return;
+        }
+
         // An observer reports by itself if it finds no member.
         let status = self.node.brief_status().await;
         let Some(bootstrap) = status.founding.filter(|_| !self.node.observes()) else { return };
@@ -149,7 +162,7 @@ impl Program for Daemon<'_> {
             self.context.output.error(text).await;
         } else if is_any_up {
             let text = "other agents answer, but none of them knows a group yet. Only if there is no group at all, \
-                        start one agent without --join";
+                        start one agent without --join, and run `roundelay init` on its machine if it asks for that";
             self.context.output.error(text).await;
         } else if self.state.group.refusing_members().next().is_none() {
             let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
@@ -168,6 +181,12 @@ impl Daemon<'_> {
         let node = self.node.clone();
         let group = Arc::clone(&self.state.group);
         let output = &self.context.output;
+        if group.init.is_awaited().await {
+            let text = format!("this agent knows no group, and waits; {INIT_REMEDY}");
+            systemd::set_status(&text);
+            output.line(text).await;
+        }
+
         let list = self.watched_list.take();
         let list_changed =
             list.as_ref().map(|list| list_changed_while_waiting(list, &node, &group));
@@ -244,7 +263,8 @@ impl Daemon<'_> {
     /// The previous group has found this agent, which had forgotten it and created a new one. The
     /// agent gives the new group up if that has had no other member, lock or message.
     async fn on_previous_group(&mut self, name: &str, address: &str) {
-        let first = first_view_above(self.fence_above);
+        let created = self.state.group.init.created_view();
+        let first = created.unwrap_or_else(|| first_view_above(self.fence_above));
         let is_new =
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
         let Ok(address) = Address::parse(address) else { return };
@@ -277,10 +297,8 @@ impl Daemon<'_> {
         let number = installed.view.number;
         if number < first_view_above(self.fence_above) {
             self.refuse_low_fences();
-        } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
-            let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
-                        point round them, and should read `fence_text`";
-            self.context.output.stderr_line(text).await;
+        } else if !installed.joins && has_rounded_fences(number) {
+            self.context.output.stderr_line(ROUNDED_FENCES).await;
         }
     }
 

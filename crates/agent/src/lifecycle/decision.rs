@@ -19,8 +19,10 @@ pub(super) enum Machines {
 pub(super) enum Decision {
     /// The agent joins a group or returns to its own, and never creates one.
     Join,
-    /// The agent creates a group at once.
+    /// The agent creates a group at once, because it is only a trial.
     CreateAlone,
+    /// The agent waits for its former group to find it, or for `roundelay init`.
+    AwaitInit,
     /// The listed members create the group when all of them run (V8).
     CreateTogether,
     /// The founders create the group when all machines run, and none of them knows of a group (R9).
@@ -28,14 +30,21 @@ pub(super) enum Decision {
 }
 
 /// A second group would grant the same locks. So an agent creates one only if it knows of none, and
-/// has either no list or a complete one: any machine that a list leaves out could be in a group.
-pub(super) fn decide(machines: &Machines, group_exists: bool, is_observer: bool) -> Decision {
+/// has a complete list: any machine that a list leaves out could be in a group. An empty list is complete only for a
+/// trial, on loopback or with `--dev`.
+pub(super) fn decide(
+    machines: &Machines,
+    group_exists: bool,
+    is_observer: bool,
+    is_trial: bool,
+) -> Decision {
     if group_exists || is_observer {
         return Decision::Join;
     }
 
     match machines {
-        Machines::Contacts(contacts) if contacts.is_empty() => Decision::CreateAlone,
+        Machines::Contacts(contacts) if contacts.is_empty() && is_trial => Decision::CreateAlone,
+        Machines::Contacts(contacts) if contacts.is_empty() => Decision::AwaitInit,
         Machines::Members(_) => Decision::CreateTogether,
         Machines::Fleet { fleet, .. } if fleet.is_founder() => Decision::CreateFleet,
         Machines::Contacts(_) | Machines::Fleet { .. } => Decision::Join,

@@ -75,6 +75,8 @@ pub(super) struct DnsBootstrap {
     pub(super) list: String,
     /// The number of agents that create the group.
     pub(super) expected: usize,
+    /// The names that have to be among them.
+    pub(super) founders: Vec<Name>,
     /// Whether this agent remembers a group, and so does not wait for other agents.
     pub(super) knows_group: bool,
     /// Whether this agent has to learn its own address from DNS.
@@ -241,6 +243,7 @@ impl DnsBootstrap {
             Machines::Contacts(running.into_iter().map(|peer| peer.address).collect())
         } else {
             self.check_all_run(running.len(), silent)?;
+            self.check_founders(&running)?;
             Machines::Members(Peers::of(running))
         };
         Ok(Found { group_exists, machines, own_address })
@@ -266,6 +269,22 @@ impl DnsBootstrap {
                 "{count} agents are running, but {expected} are expected; correct --expect or the list, or stop the extra agents"
             ))
         }
+    }
+
+    /// DNS may show new agents only each other, and their number may happen to be the expected one. A founder that takes
+    /// part would know of an earlier group.
+    fn check_founders(&self, running: &[Peer]) -> Result<(), String> {
+        let is_absent = |name: &&Name| running.iter().all(|peer| peer.name != **name);
+        let absent: Vec<_> = self.founders.iter().filter(is_absent).map(Name::as_str).collect();
+        if absent.is_empty() {
+            return Ok(());
+        }
+
+        Err(format!(
+            "waiting for {} to list {}, which may be in a group. Only if there is no group yet, correct --founders",
+            self.list,
+            first_names(&absent)
+        ))
     }
 
     /// Explains why the agent has not answered itself. It cannot tell whether a silent address is its own.
@@ -324,6 +343,7 @@ mod tests {
             names: Vec::new(),
             list: "DNS".into(),
             expected: 3,
+            founders: vec![peer('a').name],
             knows_group,
             needs_own_address: true,
             is_automatic: true,
@@ -352,6 +372,8 @@ mod tests {
             ("b", 2, true, "join through 0"),
             ("ab", 1, false, "waiting for more agents: 2 of 3 are running; no answer from"),
             ("abc", 1, false, "waiting for the agents at 127.0.0.1:1, which may be in a group"),
+            ("bcd", 0, false, "waiting for DNS to list a, which may be in a group"),
+            ("bcD", 0, false, "join through 2"),
             ("abcd", 0, false, "4 agents are running, but 3 are expected"),
             ("AC", 0, true, "waiting for DNS to list the address of this agent"),
         ] {

@@ -102,7 +102,8 @@ impl Fleet {
         if missing.is_empty() {
             return format!(
                 "all {all} machines are running; waiting for the first {FOUNDERS} to create the group. If this \
-                 lasts, make sure that they have the same list, and that none of them has --observer"
+                 lasts, make sure that they have the same list, that none of them has --observer, and that it \
+                 includes any --founders"
             );
         }
 

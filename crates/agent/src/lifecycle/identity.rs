@@ -119,6 +119,18 @@ pub(super) async fn reachable(args: &Agent, own: &Address, others: &[impl ToStri
     Address { host: Host::Ip(ip), port: own.port }
 }
 
+/// Whether only this machine can reach an agent that listens at `own`.
+pub(super) fn is_on_loopback(args: &Agent, own: &Address) -> bool {
+    // Without a key or --insecure, a node listens only on loopback, whatever a name resolves to.
+    let may_use_network = args.security.insecure || args.security.keys.credentials().is_some();
+    let is_local = |address: &Address| match address.ip() {
+        Some(ip) => is_loopback(ip),
+        None => !may_use_network || address.host.to_string().eq_ignore_ascii_case("localhost"),
+    };
+
+    is_local(own) && args.advertise.as_ref().is_none_or(is_local)
+}
+
 /// Any other name for loopback is deliberate.
 async fn is_host_name_on_loopback(own: &Address) -> bool {
     let host = own.host.to_string().to_lowercase();

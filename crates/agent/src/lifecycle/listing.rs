@@ -59,7 +59,7 @@ impl Source {
         let file = args.join.iter().find(|target| is_file(target));
         if (args.expect.is_some() || file.is_some()) && args.fence_above.is_some() {
             let text = "--fence-above does not work for a group that several agents create together; start one agent \
-                        with --fence-above and without --join, then let the others join it";
+                        without --join, create the group with `roundelay init --fence-above`, then let the others join it";
             return Err(Usage(text.into()));
         }
 
@@ -343,11 +343,27 @@ async fn search(
         )));
     }
 
+    let founders = args.founders.clone();
+    if founders.len() > expected {
+        return Err(Usage(format!(
+            "--founders names {} agents, but only {expected} create the group; name only those",
+            founders.len()
+        )));
+    }
+
     let knows_group = knows_group(args, &own.name)?;
     // Other agents cannot dial a wildcard address.
     let is_wildcard = own.address.ip().is_some_and(|ip| ip.is_unspecified());
     let needs_own_address = is_wildcard && args.advertise.is_none();
-    let dns = DnsBootstrap { names, list, expected, knows_group, needs_own_address, is_automatic };
+    let dns = DnsBootstrap {
+        names,
+        list,
+        expected,
+        founders,
+        knows_group,
+        needs_own_address,
+        is_automatic,
+    };
     Ok(Source::Search(own, dns))
 }
 
@@ -382,8 +398,8 @@ pub(super) fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
 fn check(target: &Address, own: &Address) -> Result<(), Usage> {
     if target == own {
         return Err(Usage(format!(
-            "--join: {target} is this agent itself; use the address of another member, or omit --join to create \
-             a group; a second agent on this machine needs its own port: --listen 127.0.0.1:7465"
+            "--join: {target} is this agent itself; use the address of another member, or omit --join on the \
+             first agent of a new group; a second agent on this machine needs its own port: --listen 127.0.0.1:7465"
         )));
     }
 

@@ -453,6 +453,10 @@ impl Acquirer {
 
     /// The error for a client that does not get the lock.
     async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
+        if let Some(obstacle) = self.group.init.obstacle().await {
+            return obstacle;
+        }
+
         let code = match error {
             LockError::NotStarted => return unavailable("the agent is not in a group yet"),
             LockError::NotAvailable if !self.group.has(Need::Vote) => return self.cannot_know(),

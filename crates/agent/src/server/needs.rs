@@ -16,7 +16,7 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Values" | "Listen" | "Subscribe" => Need::Values,
         "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
         "Jobs" => Need::Jobs,
-        "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Force" | "Join"
+        "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Init" | "Force" | "Join"
         | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock" | "Decline"
         | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" => Need::Nothing,
         _ => return None,

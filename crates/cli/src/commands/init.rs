@@ -1,48 +1,28 @@
-//! The duties of the first process of a container.
-//!
-//! The kernel gives that process all orphans to reap, and drops the signals for which it has no handler. So it runs the
-//! command as an ordinary child.
+//! `roundelay init`: creates a new group at an agent that waits for that.
 
-use super::front::FORWARDED_SIGNALS;
-use crate::exit::catch;
-use anyhow::Context as _;
-use futures_util::StreamExt as _;
-use roundelay_program::os::own_program;
-use rustix::process::{Pid, WaitOptions, WaitStatus, kill_process, wait};
-use std::{
-    env,
-    process::{self, Command, ExitCode},
-};
-use tokio::signal::unix::{SignalKind, signal};
+use super::calls::{limited_call, response, with_link};
+use crate::args::client::Init;
+use roundelay_agent::{ROUNDED_FENCES, has_rounded_fences};
+use roundelay_client::{api::v1, link::Patience, waits::Awaited};
+use std::process::ExitCode;
 
-pub(super) fn is_first_process() -> bool {
-    process::id() == 1
-}
+pub(super) async fn run(Init { fence_above, call }: Init) -> anyhow::Result<ExitCode> {
+    // A script runs this right after it has started the agent, which may not listen yet.
+    let patience = call.timeout.map_or(Patience::Restart, |limit| Patience::within(Some(limit)));
+    let request = v1::InitRequest { fence_above: fence_above.unwrap_or(0) };
 
-/// Runs the command line of this process in a child, and returns its exit code.
-pub(super) async fn run() -> anyhow::Result<ExitCode> {
-    let mut exits = signal(SignalKind::child())?;
-    let mut signals = catch(&FORWARDED_SIGNALS)?;
+    with_link(&call, Awaited::Change, patience, async |link, output| {
+        let agent = &link.agent;
+        let reply = limited_call(agent, Box::pin(agent.calls.clone().init(request))).await?;
+        let v1::InitResponse { view } = response(agent, reply)?;
 
-    let child = Command::new(own_program()?).args(env::args_os().skip(1)).spawn();
-    let child = Pid::from_child(&child.context("cannot start a process")?);
-
-    loop {
-        while let Some((ended, status)) = wait(WaitOptions::NOHANG)? {
-            if ended == child {
-                return Ok(shell_code(status));
-            }
+        output
+            .note(format!("created a new group (view {view}); other agents join it with --join"))
+            .await;
+        if has_rounded_fences(view) {
+            output.stderr_line(ROUNDED_FENCES).await;
         }
-
-        tokio::select! {
-            Some(signal) = signals.next() => kill_process(child, signal)?,
-            _ = exits.recv() => {}
-        }
-    }
-}
-
-/// The exit code of a process, as in a shell.
-fn shell_code(status: WaitStatus) -> ExitCode {
-    let code = status.exit_status().or_else(|| Some(128 + status.terminating_signal()?));
-    code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
+        Ok(())
+    })
+    .await
 }

@@ -161,6 +161,7 @@ fn pages(name: &str) -> Option<&'static str> {
         "agent" => "[Settings](#settings) for its flags, and [Run a group](group.md)",
         "config show" => "[Settings](#settings)",
         "members" | "leave" | "resize" | "forget" => "[Run a group](group.md#more-machines)",
+        "init" => "[Other ways to start](group.md#other-ways-to-start)",
         "doctor" => "[Monitoring](monitoring.md#check-the-group)",
         "join" => "[An agent in the wrong group](troubleshooting.md#an-agent-in-the-wrong-group)",
         "force" => "[Lost majority](troubleshooting.md#lost-majority) before you use it",

@@ -1,7 +1,7 @@
 //! The reports about an agent and its group.
 
 use super::{HoldsLine, Promotion, Role, first_names};
-use roundelay_client::api::v1;
+use roundelay_client::api::{obstacle::INIT_REMEDY, v1};
 use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, escape, lasting};
 use serde::Serialize;
 
@@ -31,6 +31,9 @@ pub(crate) struct AgentStatus {
     pub(crate) changing: bool,
     /// Members that must start before the group can begin.
     pub(crate) waiting_for: Vec<String>,
+    /// Whether the agent waits for `roundelay init`, or for its former group.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_init: bool,
     /// Nodes that do not respond.
     pub(crate) missing: Vec<MissingLine>,
     /// The position of the last ordered message.
@@ -119,6 +122,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             standing: status.majority.and_then(|majority| majority.sentence()),
             changing: status.changing,
             waiting_for: status.waiting_for,
+            awaits_init: status.awaits_init,
             missing: status.missing.into_iter().map(MissingLine::from).collect(),
             position: status.position,
             order_wait: status.order_wait.map(wait),
@@ -187,7 +191,9 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
-    if view.is_none() && status.standing.is_none() {
+    if status.awaits_init {
+        lines.push(INIT_REMEDY.into());
+    } else if view.is_none() && status.standing.is_none() {
         lines.push(describe_awaited(waiting_for));
     }
     lines.join("\n")

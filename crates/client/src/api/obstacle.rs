@@ -6,6 +6,10 @@ use crate::{
     text::first_names,
 };
 
+/// The remedy for an agent that waits for `init`. The condition comes first, because a second group grants the same locks.
+pub const INIT_REMEDY: &str = "if its group exists, restart it with --join and the address of a member. Only if there is \
+                               no group yet, create one on this machine: roundelay init";
+
 /// Says why the agent can neither grant locks nor order messages, and what to do next.
 pub fn obstacle(status: &StatusResponse) -> Option<String> {
     if status.view == 0 {
@@ -27,7 +31,9 @@ pub fn obstacle(status: &StatusResponse) -> Option<String> {
 
 /// Says what an agent without a view waits for.
 pub fn way_in(status: &StatusResponse) -> String {
-    if let Some(machines) = needed(status) {
+    if status.awaits_init {
+        INIT_REMEDY.into()
+    } else if let Some(machines) = needed(status) {
         format!("a majority needs {machines}")
     } else if status.waiting_for.is_empty() {
         unanswered(status).map_or("`roundelay doctor` says what to do".into(), |it| it.text)

@@ -166,6 +166,7 @@ impl Bootstrap {
     fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match command {
             Command::Start => self.on_start_without(&[], cx),
+            Command::StartAbove(fence) => self.on_start_above(fence, cx),
             Command::Leave => self.on_leave(cx),
             Command::Adopt { run: group_id, view } => self.on_adopt(group_id, view, cx),
             Command::Use => self.use_view(cx),

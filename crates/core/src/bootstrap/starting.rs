@@ -4,9 +4,12 @@ use super::{
     Event, Message, Refusal, Start, StartError, Timer, Trigger,
     state::{Bootstrap, Cx, REPEAT, State},
 };
-use crate::view::{
-    Record, instances_of,
-    positions::{all, each},
+use crate::{
+    tokenring::first_view_above,
+    view::{
+        Record, instances_of,
+        positions::{all, each},
+    },
 };
 use alloc::vec::Vec;
 
@@ -44,6 +47,15 @@ impl Bootstrap {
 
         self.wants_start = true;
         self.start_or_wait(cx);
+    }
+
+    pub(super) fn on_start_above(&mut self, fence: u64, cx: &mut Cx<'_>) {
+        // Other listed nodes would accept only view 1.
+        if self.others.is_empty() && self.state == State::Idle {
+            self.config.first_view = self.config.first_view.max(first_view_above(fence));
+        }
+
+        self.on_start_without(&[], cx);
     }
 
     /// Takes part in no further bootstrap.

@@ -175,6 +175,8 @@ pub enum Command {
     /// The process has just stood still for this long, and not because it has waited for its disk. The driver sends this
     /// before any other input.
     Stalled(Duration),
+    /// Like [`Command::Start`]. If this node lists only itself, the fences of its group exceed this one.
+    StartAbove(u64),
 }
 
 /// An event for the application.

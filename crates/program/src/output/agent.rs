@@ -19,20 +19,31 @@ pub struct OtherGroup {
     /// Whether an agent has found the node in its own list.
     #[serde(skip)]
     pub listed: bool,
+    /// Whether the group that would join has data, and the other one has none.
+    #[serde(skip)]
+    pub join_loses_data: bool,
 }
 
 impl OtherGroup {
     /// Explains why the agent `stray`, whose `--join` leads to this node, does not work.
     pub fn stops(&self, stray: &str) -> Description {
         let stray = escape(stray);
-        observed(format!(
+        let problem = observed(format!(
             "{stray} has a group of its own, but its --join leads to a different group ({self}), so it grants no \
              locks and sends no messages"
-        ))
-        .with_remedy(format!(
-            "If the other group is the one to keep, run this on {stray}: roundelay join. Otherwise remove that address \
-             from --join, and restart the agent"
-        ))
+        ));
+
+        problem.with_remedy(if self.join_loses_data {
+            format!(
+                "The other group is empty, so keep the data of {stray}: stop the agents of the other group, move their \
+                 data directories away, and start them with --join and the address of {stray}"
+            )
+        } else {
+            format!(
+                "If the other group is the one to keep, and the data of {stray} can be set aside, run this on {stray}: \
+                 roundelay join. Otherwise remove that address from --join, and restart the agent"
+            )
+        })
     }
 
     /// Explains that this node tries to join through an agent of the own group, or is in the list of one.
@@ -48,10 +59,21 @@ impl OtherGroup {
         }
 
         let name = self.name.as_deref().map_or_else(|| "that machine".into(), escape);
-        observed(format!("{self} is in a different group, although its --join leads to this one"))
-            .with_remedy(format!(
-                "If this group is the one to keep, run this on {name}: roundelay join"
-            ))
+        let problem = observed(format!(
+            "{self} is in a different group, although its --join leads to this one"
+        ));
+
+        problem.with_remedy(if self.join_loses_data {
+            format!(
+                "This group is empty, so keep the data of {name}: stop the agents of this group, move their data \
+                 directories away, and start them with --join {}",
+                escape(&self.address)
+            )
+        } else {
+            format!(
+                "If this group is the one to keep, and the data of {name} can be set aside, run this on {name}: roundelay join"
+            )
+        })
     }
 }
 
@@ -63,8 +85,8 @@ impl fmt::Display for OtherGroup {
 }
 
 impl From<v1::OtherGroup> for OtherGroup {
-    fn from(v1::OtherGroup { name, address, listed }: v1::OtherGroup) -> Self {
-        Self { name: Some(name).filter(|name| !name.is_empty()), address, listed }
+    fn from(v1::OtherGroup { name, address, listed, join_loses_data }: v1::OtherGroup) -> Self {
+        Self { name: Some(name).filter(|name| !name.is_empty()), address, listed, join_loses_data }
     }
 }
 

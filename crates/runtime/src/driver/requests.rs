@@ -171,7 +171,7 @@ impl RequestHandler {
     fn on_request(&mut self, request: Request, executor: &mut Executor) {
         match request {
             // The group.
-            Request::Start { absent, reply } => start_group(absent, reply, executor),
+            Request::Start { command, reply } => start_group(*command, reply, executor),
             Request::AllowAbsent => executor.command(Command::AllowAbsent),
             Request::Force { command, reply } => force(*command, reply, executor),
             Request::FindOtherGroup(reply) => find_other_group(reply, executor),
@@ -309,12 +309,12 @@ impl RequestHandler {
 }
 
 fn start_group(
-    absent: Option<Vec<Name>>,
+    command: Command,
     reply: Reply<View, bootstrap::StartError>,
     executor: &mut Executor,
 ) {
     executor.application().replies().starts().begin_command(reply);
-    executor.command(absent.map_or(Command::Start, Command::StartWithout));
+    executor.command(command);
     executor.application().replies().starts().end_command();
 }
 

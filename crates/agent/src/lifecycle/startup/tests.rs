@@ -1,5 +1,5 @@
 use super::*;
-use Decision::{CreateAlone, CreateFleet, CreateTogether, Join};
+use Decision::{AwaitInit, CreateAlone, CreateFleet, CreateTogether, Join};
 use clap::{Args as _, Command, FromArgMatches as _};
 use roundelay_client::address::Address;
 use roundelay_program::{args::Format, output::Output};
@@ -28,6 +28,10 @@ fn addresses_never_create_a_group() {
     for (flags, knows_group, expected) in [
         ("", false, (CreateAlone, 1, 0, 0)),
         ("", true, (Join, 1, 0, 0)),
+        ("--insecure", false, (AwaitInit, 1, 0, 0)),
+        ("--insecure --dev", false, (CreateAlone, 1, 0, 0)),
+        ("--insecure", true, (Join, 1, 0, 0)),
+        ("--advertise 10.0.0.4", false, (AwaitInit, 1, 0, 0)),
         ("--join web2", false, (Join, 1, 1, 0)),
         ("--join web1,web2,web3", false, (Join, 1, 2, 0)),
         ("--join dns:web --observer", false, (Join, 1, 1, 0)),

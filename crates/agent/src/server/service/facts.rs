@@ -15,6 +15,7 @@ impl Service {
     /// Reads the facts about this machine and its group.
     pub(super) async fn facts(self) -> Facts {
         let mut facts = self.local_facts().await;
+        Box::pin(self.calls.group.weigh_other_groups(&mut facts.status)).await;
         let status = &facts.status;
 
         let lacks_member = status.observer && status.through.is_empty();

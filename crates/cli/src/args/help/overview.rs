@@ -10,7 +10,7 @@ pub(crate) const EVERYDAY: [Group; 5] = [
     ("Locks and jobs", &["lock", "unlock", "locks", "jobs"]),
     ("Publish and values", &["publish", "subscribe", "set", "get"]),
     ("Ordered messages", &["send", "deliveries", "chat"]),
-    ("Run a group", &["agent", "key", "status", "members", "doctor", "top", "leave"]),
+    ("Run a group", &["agent", "key", "init", "status", "members", "doctor", "top", "leave"]),
     ("Classic programs", &["tokenring", "gossip", "multicast", "demo"]),
 ];
 

@@ -50,6 +50,9 @@ impl Site {
         let own = format!("--name web{machine} --listen {}", address(machine));
         let line = format!("agent --output json --group-key group.key {own} {join} {flags}");
         self.agents.push(self.machines.spawn(machine, &line));
+        if machine == 1 {
+            self.machines.run(1, "init").ok();
+        }
         &mut self.agents[machine - 1]
     }
 

@@ -1,5 +1,7 @@
 //! Agents that start at the same time and find one another by DNS or a file form one group.
 
+mod init;
+
 use crate::harness::{
     Group, assert_contains, end_all, listen_all,
     machines::{Machines, address},
@@ -163,7 +165,7 @@ fn fence_above_exceeds_former_fences() {
     for (flags, reason) in [
         (format!("{} --join {}", 2 * above, group.address(0)), "the group already exists"),
         ((1_u64 << 63).to_string(), "is not a fencing token from 0 to"),
-        ("1 --join machines.txt".into(), "start one agent with --fence-above and without --join"),
+        ("1 --join machines.txt".into(), "create the group with `roundelay init --fence-above`"),
     ] {
         let line = group.agent_line(1, &format!("--data-dir $NAME --fence-above {flags}"));
         group.dir.run(&line).reports(2, reason);

@@ -54,7 +54,7 @@ fn python(script: &str, args: impl IntoIterator<Item: AsRef<OsStr>>) -> String {
 fn check_flags(args: &[&str]) {
     let help = Dir::new().run("agent --help").ok();
     for arg in args.iter().filter(|arg| arg.starts_with("--")) {
-        assert_contains(&help, &format!("{} ", arg.split('=').next().unwrap()));
+        assert_contains(&help.replace('\n', " "), &format!("{} ", arg.split('=').next().unwrap()));
     }
 }
 
@@ -375,6 +375,10 @@ fn kubernetes_manifests_are_consistent() {
     assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() >= drain + 10);
     let replicas = spec["replicas"].as_i64().unwrap();
     assert!(args.contains(&format!("--expect={replicas}").as_str()), "{args:?}");
+
+    let pod_name = |number| format!("{}-{number}", set["metadata"]["name"].as_str().unwrap());
+    let founders = (0..replicas).map(pod_name).collect::<Vec<_>>().join(",");
+    assert!(args.contains(&format!("--founders={founders}").as_str()), "{args:?}");
 }
 
 #[test]

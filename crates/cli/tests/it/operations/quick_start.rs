@@ -35,10 +35,11 @@ fn readme_works_on_three_machines() {
             "on the first machine" | "on the second machine" | "on the third machine" => {
                 let text = format!("{settings}\nexec {command}");
                 let mut agent = machines.shell(agents.len() + 1, &text);
-                agent.wait_text("in the group");
+                agent.wait_text(if agents.is_empty() { "roundelay init" } else { "in the group" });
                 agents.push(agent);
                 last = command;
             }
+            "once, in another terminal there: create the group" => _ = run(1, command),
             "on any machine, in another terminal" => {
                 for machine in 1..=agents.len() {
                     assert_eq!(run(machine, command), "saved\n");

@@ -1,9 +1,6 @@
 //! Any two of three machines continue, and `doctor` says which ones to start.
 
-use crate::harness::{
-    Group, PROGRAM, assert_contains, retry,
-    terminal::{Terminal, has_terminal},
-};
+use crate::harness::{Group, assert_contains};
 
 const FLAGS: &str = "--data-dir $NAME --durable";
 
@@ -41,37 +38,17 @@ fn either_member_may_fail_during_a_reboot() {
 }
 
 #[test]
-fn force_warns_of_a_silent_witness_unless_it_is_named() {
-    for dead in ["web1", "web1,web3"] {
-        let mut group = pair_with_witness();
-        group.kill(&[0]);
-        group[1].find_quorum("lost");
-
-        let force = format!("force --dead {dead}");
-        let ended =
-            retry("the recovery", || Some(group.run(1, &force)).filter(|it| it.code == Some(0)));
-        assert_eq!(ended.stderr.contains("the witness web3 does not answer"), dead == "web1");
-        group.ok(1, "lock nightly -- true");
-        group.wait_output(1, "doctor", "the loss of its only member stops it");
-    }
-}
-
-#[test]
-fn force_at_a_terminal_can_be_interrupted_after_its_warning() {
-    if !has_terminal() {
-        return;
-    }
+fn force_refuses_unless_a_silent_witness_is_named() {
     let mut group = pair_with_witness();
     group.kill(&[0]);
     group[1].find_quorum("lost");
 
-    // The environment of the tests may ignore Ctrl-C, which children inherit.
-    let force = format!("force --dead web1 --agent {}", group.address(1));
-    let mut terminal =
-        Terminal::spawn(&group.dir, &format!("exec env --default-signal=INT {PROGRAM} {force}"));
-    terminal.answer("continuing in 30 s", "\u{3}");
-    assert_contains(&terminal.finish(130), "the witness web3 does not answer");
+    group.run(1, "force --dead web1").reports(1, "the witness web3 does not answer");
     assert_eq!(group.json(1, "status")["quorum"], false);
+
+    group.wait_ok(1, "force --dead web1,web3");
+    group.ok(1, "lock nightly -- true");
+    group.wait_output(1, "doctor", "the loss of its only member stops it");
 }
 
 #[test]

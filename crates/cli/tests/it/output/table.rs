@@ -84,6 +84,7 @@ pub(super) fn shared() -> Group {
 fn administration() -> Vec<Row> {
     vec![
         row("force --dead web2", "The new group starts").after(without_majority),
+        row("init", "created a new group").after(waiting),
         row("join", "has joined").after(stray),
         row("leave", "has left").after(alone),
         row("leave --drain 1m", "has left").after(alone),
@@ -160,6 +161,13 @@ fn tools() -> Vec<Row> {
 
 fn alone() -> (Group, String) {
     (Group::joined(1, ""), String::new())
+}
+
+/// An agent that waits for `init`, because it advertises a name on a network.
+fn waiting() -> (Group, String) {
+    let mut group = Group::new(1);
+    group.start(0, "--data-dir $NAME --insecure --advertise node.invalid").wait_for("ready");
+    (group, String::new())
 }
 
 /// No agent, but a list with the node `p1`.
