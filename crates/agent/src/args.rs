@@ -89,9 +89,9 @@ pub struct Agent {
     #[arg(long, value_name = "N", requires = "join", value_parser = expected)]
     pub expect: Option<usize>,
 
-    /// With --join dns:NAME: only the agents with these names create the group, and all others wait for it
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "expect")]
-    pub founders: Vec<String>,
+    /// With --join dns:NAME: create no group without the agents of these names, so that later ones only join
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "expect", value_parser = founder)]
+    pub founders: Vec<Name>,
 
     /// Address of this machine to listen on; the other agents must be able to reach it [default:
     /// 127.0.0.1:7464, or the address in FILE]
@@ -210,6 +210,10 @@ fn expected(text: &str) -> Result<usize, String> {
         Some(count @ 1..=EXPECTED_MAX) => Ok(count),
         _ => Err(format!("{text:?} is not a number of agents from 1 to {EXPECTED_MAX}")),
     }
+}
+
+fn founder(text: &str) -> Result<Name, String> {
+    Name::new(&item(text)?).map_err(|error| error.to_string())
 }
 
 fn zone(text: &str) -> Result<Name, String> {

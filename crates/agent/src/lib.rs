@@ -51,7 +51,7 @@ mod status;
 mod systemd;
 
 pub use self::http::{dashboard, guarded};
-pub use lifecycle::{check, hosted, reload::ReadSettings, run};
+pub use lifecycle::{ROUNDED_FENCES, check, has_rounded_fences, hosted, reload::ReadSettings, run};
 pub use options::Options;
 pub use picture::{findings::FindingLine, labels::Labels};
 pub use server::entrance::{GUESTS, accept};

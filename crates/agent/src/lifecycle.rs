@@ -25,6 +25,8 @@ use crate::{
     state::AgentState,
     systemd,
 };
+pub use daemon::{ROUNDED_FENCES, has_rounded_fences};
+
 use daemon::Daemon;
 use exit::Exit;
 use futures_util::future::LocalBoxFuture;

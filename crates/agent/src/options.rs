@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 /// The settings of an [`AgentState`](crate::AgentState).
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the settings are independent")]
 pub struct Options {
     /// The members that a file lists.
     pub listed: Vec<Peer>,
@@ -15,8 +16,10 @@ pub struct Options {
     pub list: JoinList,
     pub security: Security,
     pub data_dir: Option<PathBuf>,
-    /// Whether the agent creates a group alone, because it knows of none.
+    /// Whether the agent may create a group alone, because it knows of none.
     pub creates_alone: bool,
+    /// Whether it does so only on `roundelay init`.
+    pub needs_init: bool,
     /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
     pub is_stateless: bool,
     /// Whether this is a peer of `roundelay multicast`, whose page shows only the ordered messages.

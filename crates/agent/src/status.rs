@@ -17,7 +17,10 @@ use order_wait::order_wait;
 use roster::Roster;
 use roundelay::{Node, NodeId, PeerState, Time, core::stack};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
-use roundelay_client::{api::v1, boot};
+use roundelay_client::{
+    api::{obstacle::INIT_REMEDY, v1},
+    boot,
+};
 use roundelay_program::output::OtherGroup;
 use roundelay_program::{Shutdown, files::Peer};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -78,6 +81,7 @@ impl StatusSource {
     pub(crate) async fn known_here(&self) -> v1::StatusResponse {
         let node = &self.node;
         self.group.refresh().await;
+        let awaits_init = self.group.init.is_awaited().await;
         let last = node.last_view().await;
         let status = node.brief_status().await;
 
@@ -129,6 +133,7 @@ impl StatusSource {
             lease_ms: self.group.lease().as_millis() as u64,
             majority: None,
             awaited_members: Vec::new(),
+            awaits_init: awaits_init && view == 0,
         };
 
         if let Some(member) = member {
@@ -198,6 +203,7 @@ impl StatusSource {
                     link.address, link.reason
                 )
             }
+            Reason::Outside if status.awaits_init => format!("not in a group; {INIT_REMEDY}"),
             Reason::Outside if status.observer => "cannot reach any member of the group".into(),
             Reason::Outside if absent => {
                 format!(

@@ -3,7 +3,7 @@
 use super::{
     decision::{Decision, Machines, decide},
     fleet::Fleet,
-    identity::reachable,
+    identity::{is_on_loopback, reachable},
     listing::{Listing, can_observe, knows_group, texts},
     rejoin,
 };
@@ -158,7 +158,9 @@ impl Startup {
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
             // No former group looks for a throwaway agent.
-            creates_alone: self.decision == Decision::CreateAlone && !args.dev,
+            creates_alone: matches!(self.decision, Decision::CreateAlone | Decision::AwaitInit)
+                && !args.dev,
+            needs_init: self.decision == Decision::AwaitInit,
             is_stateless: args.is_stateless(),
             is_classic: false,
             lease_ms: args.lease.chosen_ms(),
@@ -185,7 +187,8 @@ impl Startup {
 
     fn new(args: &Agent, mut listing: Listing, knows_group: bool) -> Self {
         listing.group_exists |= knows_group;
-        let decision = decide(&listing.machines, listing.group_exists, args.observer);
+        let is_trial = args.dev || is_on_loopback(args, &listing.own.address);
+        let decision = decide(&listing.machines, listing.group_exists, args.observer, is_trial);
 
         let peers = match (&listing.machines, decision) {
             (Machines::Members(members), _) => members.clone(),
@@ -221,7 +224,7 @@ impl Startup {
         let trigger = match self.decision {
             Decision::CreateAlone | Decision::CreateTogether => Trigger::FirstOfList,
             // Founders wait for the machines that `expect` names below.
-            Decision::Join | Decision::CreateFleet => Trigger::Command,
+            Decision::Join | Decision::AwaitInit | Decision::CreateFleet => Trigger::Command,
         };
 
         let reached = self.listing.advertise.as_ref().unwrap_or(&self.listing.own.address);
@@ -247,7 +250,8 @@ impl Startup {
         }
         if let Some(fleet) = self.awaited_fleet().filter(|_| self.peers.list.len() > 1) {
             let names = fleet.machines.iter().filter_map(|machine| machine.name.clone());
-            group = group.expect(fleet.machines.len()).expect_names(names);
+            group =
+                group.expect(fleet.machines.len()).expect_names(names.chain(args.founders.clone()));
         }
         group
     }

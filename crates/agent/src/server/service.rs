@@ -575,7 +575,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn last_view(&self, _: Request<v1::LastViewRequest>) -> Reply<v1::LastViewResponse> {
-        Ok(Response::new(recovery::last_view(&self.calls.node).await))
+        Ok(Response::new(recovery::describe(&self.calls.node).await))
     }
 
     async fn forget(&self, request: Request<v1::ForgetRequest>) -> Reply<v1::ForgetResponse> {
@@ -609,6 +609,10 @@ impl v1::agent_server::Agent for Service {
         };
         let relayed = |mut member: Client, request| async move { member.resize(request).await };
         self.route().call(Policy::Write, request.into_inner(), own, relayed).await
+    }
+
+    async fn init(&self, request: Request<v1::InitRequest>) -> Reply<v1::InitResponse> {
+        self.calls.group.init.create(request.get_ref().fence_above).await.map(Response::new)
     }
 
     async fn join(&self, _: Request<v1::JoinRequest>) -> Reply<v1::JoinResponse> {

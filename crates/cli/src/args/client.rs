@@ -62,7 +62,7 @@ Examples:
 If something is wrong, `roundelay doctor` says what to do.";
 
 const JOIN: &str = "\
-An agent that once ran without --join has a group of its own, and returns to it at every start. If \
+An agent that has created a group of its own returns to it at every start. If \
 its --join leads to another group, it grants no locks, and `roundelay status` asks for this command. \
 An agent refuses it if its --join leads to its own group, or to none.
 
@@ -114,6 +114,8 @@ pub(crate) enum Client {
     Send(MessageArgs),
     /// Print the messages of `send` in the order that all members share
     Deliveries(Deliveries),
+    /// Create a new group, once, on its first machine
+    Init(Init),
     /// Recover the group after a majority of its members is lost for good
     Force(Force),
     /// Move an agent from the wrong group to the one at its --join
@@ -398,7 +400,7 @@ group with the newest data that one of them has, in which recent changes may be 
 is the data of a former member.
 
 If a witness does not answer, start it: its disk may have newer data. Name it only if it is off for good, too. Without \
-that name the command warns. At a terminal, it then waits for 30 s, so that you can interrupt it.
+that name the command refuses.
 
 Move the data directory of a lost machine away before it starts again, or the work of the new group can be lost.
 
@@ -411,11 +413,34 @@ pub(crate) struct Force {
     pub(crate) dead: Vec<String>,
 
     /// Continue even if something answers at the address of a --dead member; only if another machine has that
-    /// address now. Also continue if machines that may have newer data do not answer
+    /// address now. Also continue if machines that may have newer data do not answer, such as a witness
     #[arg(long)]
     pub(crate) anyway: bool,
 
     /// Continue above this fencing token, the largest that your resources have seen. A former member cannot know it
+    #[arg(long, value_name = "N", value_parser = roundelay_agent::args::fence_above)]
+    pub(crate) fence_above: Option<u64>,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
+}
+
+#[derive(Args)]
+#[command(after_help = "\
+An agent that listens beyond loopback, knows no group and has no --join waits for this command. Run it only if the group \
+does not exist yet, and never at every start: after the loss of a disk, it could create a second group that grants the \
+same locks. Agents with a file of machines or a DNS name need no `init`, and neither does one on loopback.
+
+The command waits for an agent that is still starting. It changes nothing if the agent knows a group.
+
+Exit codes: 0 created; 1 refused, as when it is repeated; 3 no agent; 4 timeout.
+
+Examples:
+  roundelay init
+  roundelay init --fence-above 3298534883331
+      after the loss of all disks, if your storage checks fencing tokens")]
+pub(crate) struct Init {
+    /// Start the fencing tokens above N, the largest that your resources have seen from a group that no longer exists
     #[arg(long, value_name = "N", value_parser = roundelay_agent::args::fence_above)]
     pub(crate) fence_above: Option<u64>,
 

@@ -930,6 +930,9 @@ pub struct StatusResponse {
     /// listed for a moment. Not set for a local request.
     #[prost(string, repeated, tag = "40")]
     pub awaited_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the agent knows no group and has no --join. It waits for Init, or for its former group to find it.
+    #[prost(bool, tag = "45")]
+    pub awaits_init: bool,
 }
 /// How the majority stands, in words for people. The words may change in any release.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1009,6 +1012,9 @@ pub struct OtherGroup {
     /// Whether the agent has found the node in its own list of machines, and was not called by it.
     #[prost(bool, tag = "3")]
     pub listed: bool,
+    /// Whether the group that would join has data, and the other one has none. Only Diagnose compares them.
+    #[prost(bool, tag = "4")]
+    pub join_loses_data: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OrderWait {
@@ -1705,13 +1711,26 @@ pub struct Loss {
     #[prost(uint64, tag = "2")]
     pub to: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitRequest {
+    /// The fencing tokens of the new group exceed this one.
+    #[prost(uint64, tag = "1")]
+    pub fence_above: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InitResponse {
+    /// Number of the first view of the new group.
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForceRequest {
     /// Names of the members that are switched off for good.
     #[prost(string, repeated, tag = "1")]
     pub dead: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Continue even if something answers at the address of such a member and refuses the agent, or is refused. It may
-    /// be the member itself with another group key. Also continue if agents that may have newer data do not answer.
+    /// be the member itself with another group key. Also continue if agents that may have newer data do not answer,
+    /// such as a witness that "dead" does not name.
     #[prost(bool, tag = "2")]
     pub anyway: bool,
     /// The fencing tokens of the new group exceed this one, too.
@@ -1754,6 +1773,9 @@ pub struct LastViewResponse {
     /// Position of the last ordered message in the agent's durable log, if it has such a log.
     #[prost(uint64, optional, tag = "7")]
     pub durable_position: ::core::option::Option<u64>,
+    /// Whether the group has ordered messages, holds, jobs or values. Only a member says so.
+    #[prost(bool, optional, tag = "10")]
+    pub has_data: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetRequest {
@@ -2944,6 +2966,29 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Resize"));
             self.inner.unary(req, path, codec).await
         }
+        /// Creates a new group at an agent that waits for that (see StatusResponse.awaits_init). In the first three seconds of
+        /// the agent, the call waits for a former group to find it. Fails with FAILED_PRECONDITION at any other agent.
+        pub async fn init(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InitRequest>,
+        ) -> std::result::Result<tonic::Response<super::InitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Init",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Init"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
         /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION unless its
         /// --join leads only to other groups.
@@ -3503,6 +3548,12 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::ResizeRequest>,
         ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status>;
+        /// Creates a new group at an agent that waits for that (see StatusResponse.awaits_init). In the first three seconds of
+        /// the agent, the call waits for a former group to find it. Fails with FAILED_PRECONDITION at any other agent.
+        async fn init(
+            &self,
+            request: tonic::Request<super::InitRequest>,
+        ) -> std::result::Result<tonic::Response<super::InitResponse>, tonic::Status>;
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
         /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION unless its
         /// --join leads only to other groups.
@@ -5168,6 +5219,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResizeSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Init" => {
+                    #[allow(non_camel_case_types)]
+                    struct InitSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::InitRequest>
+                    for InitSvc<T> {
+                        type Response = super::InitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::init(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InitSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -18,9 +18,12 @@ fn spawn_agent(machines: &Machines, machine: usize, flags: &str) -> Process {
     machines.spawn(machine, &format!("{line} {flags}"))
 }
 
-/// Starts the agent of a machine, and waits until it is a member.
+/// Starts the agent of a machine, and waits until it is a member. The first machine creates the group.
 fn member(machines: &Machines, machine: usize, flags: &str) -> Process {
     let mut agent = spawn_agent(machines, machine, flags);
+    if machine == 1 {
+        machines.run(1, "init").ok();
+    }
     agent.wait_for("view");
     agent
 }
@@ -174,6 +177,7 @@ fn wildcard_address_accepts_ipv4() {
     machines.shell(1, "echo 1 >/proc/sys/net/ipv6/bindv6only").expect_exit(0);
     let line = "agent --output json --name web1 --listen [::] --advertise 10.0.0.4 --insecure";
     let mut agent = machines.spawn(1, line);
+    machines.run(1, "init").ok();
     agent.wait_for("view");
     assert_eq!(json(&machines, 1, "status")["node"], "web1");
     agent.stop();

@@ -55,6 +55,9 @@ impl Group {
             Command::StartWithout(names) => {
                 self.bootstrap.command(bootstrap::Command::StartWithout(names), cx);
             }
+            Command::StartAbove(fence) => {
+                self.bootstrap.command(bootstrap::Command::StartAbove(fence), cx);
+            }
             Command::AllowAbsent => self.bootstrap.command(bootstrap::Command::AllowAbsent, cx),
             Command::Force(names) => match self.recovery_error(&names, cx) {
                 Some(error) => cx.emit(Event::Change(change::Event::ForceRefused(error))),
