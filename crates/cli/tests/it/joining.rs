@@ -43,7 +43,7 @@ fn start_all(flags: [&str; 3]) -> Group {
 #[test]
 fn three_machines_form_a_group() {
     let lines = |start| README.lines().filter(move |line| line.starts_with(start));
-    assert_eq!(lines("export ROUNDELAY_GROUP_KEY=group.key ROUNDELAY_DATA_DIR=state ").count(), 1);
+    assert_eq!(lines("export ROUNDELAY_GROUP_KEY=group.key ").count(), 1);
     assert!(lines("roundelay key generate ").count() > 0);
     // Here the machines share a directory.
     let agents = lines("roundelay agent --name web").filter(|line| line.contains("--listen 10."));

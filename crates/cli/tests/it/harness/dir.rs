@@ -64,7 +64,8 @@ impl Dir {
 
     /// Prepares a command of any program, without the log settings of the test's environment.
     ///
-    /// Its state directory is in this one. An agent gets `--in-memory` as a setting, which `--data-dir` overrides.
+    /// Its state directory is in this one. An agent gets `--in-memory` as a setting, which `--data-dir` overrides,
+    /// unless the test has settings of its own.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>, line: &str) -> Command {
         let mut command = Command::new(program);
         command.args(words(line)).current_dir(&self.0);
@@ -72,7 +73,12 @@ impl Dir {
             command.env_remove(name);
         }
         command.env_remove("STATE_DIRECTORY").env_remove("ROUNDELAY_STATE_DIR");
-        command.env("XDG_STATE_HOME", self.join("xdg")).env(IN_MEMORY, "true");
+        command.env("XDG_STATE_HOME", self.join("xdg"));
+
+        let has_settings = line.contains("--config") || self.join("roundelay.toml").exists();
+        if words(line).contains(&"agent") && !has_settings {
+            command.env(IN_MEMORY, "true");
+        }
         command
     }
 
@@ -83,7 +89,11 @@ impl Dir {
 
     /// Starts the program under test with further environment variables.
     pub(crate) fn start_with(&self, line: &str, variables: &[(&str, &str)]) -> Process {
-        Process::spawn(self.command(PROGRAM, line).envs(variables.iter().copied()))
+        let mut command = self.command(PROGRAM, line);
+        if variables.iter().any(|(name, _)| name.starts_with("ROUNDELAY_")) {
+            command.env_remove(IN_MEMORY);
+        }
+        Process::spawn(command.envs(variables.iter().copied()))
     }
 
     /// Starts a tool, or another version of the program.

@@ -72,14 +72,14 @@ fn same_join_list_works_on_the_listed_machines() {
 
 #[test]
 fn majority_continues_after_a_power_failure() {
-    let mut group = Group::joined(3, "");
+    let mut group = Group::joined(3, "--durable=false");
     group.ok(0, "send hello");
     group.kill(&[0, 1, 2]);
 
-    (0..2).for_each(|index| _ = group.start(index, "--data-dir $NAME"));
+    (0..2).for_each(|index| _ = group.start(index, "--data-dir $NAME --durable=false"));
     group[0].wait_for("loss");
     group.ok(0, "lock backup -- true");
-    group.join(2, "--data-dir $NAME");
+    group.join(2, "--data-dir $NAME --durable=false");
 }
 
 #[test]

@@ -12,12 +12,12 @@ fn quit_after_text(mut program: Process, complaint: &str) {
 
 #[test]
 fn deliveries_end_after_lone_restart() {
-    let mut group = Group::joined(1, "");
+    let mut group = Group::joined(1, "--durable=false");
     for text in ["a", "b", "c"] {
         group.ok(0, &format!("send {text}"));
     }
     group.stop();
-    group.join(0, "--data-dir $NAME");
+    group.join(0, "--data-dir $NAME --durable=false");
     let missed = group.json(0, "deliveries --once --timeout 1m");
     assert_eq!([&missed["from"], &missed["to"]], [1, 3], "{missed}");
     group.stop();

@@ -55,7 +55,7 @@ fn members_leave_after_their_successors_have_joined() {
 fn last_member_warns_of_a_successor_with_less_storage() {
     let mut group = Group::joined(3, "--durable");
     group.ok(0, "resize 3");
-    group.start(3, &format!("--data-dir $NAME --join {}", group.address(2)));
+    group.start(3, &format!("--data-dir $NAME --durable=false --join {}", group.address(2)));
     group.wait_ok(3, "lock ready -- true");
 
     (0..2).for_each(|index| group.remove(index).stop());

@@ -193,7 +193,7 @@ fn settings_that_the_agent_refuses_cause_a_warning() {
     };
 
     for (text, reason) in [
-        ("durable = true", "--data-dir"),
+        ("socket-mode = \"660\"", "--socket"),
         ("listen = \"0.0.0.0\"", "web1 would listen on 0.0.0.0:7464"),
         ("socket = \"s\"\nsocket-only = true", "--socket-only needs a key"),
         ("group-key = \"missing.key\"", "cannot use the credentials of web1"),

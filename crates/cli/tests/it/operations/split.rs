@@ -31,7 +31,7 @@ fn mistaken_force_is_undone() {
 
 #[test]
 fn old_copy_gives_way_and_keeps_its_data() {
-    let flags = "--lease 1s --data-dir $NAME";
+    let flags = "--lease 1s --data-dir $NAME --durable=false";
     let mut group = Group::new(2);
     let (record, backup) = (group.dir.join("web1/view.redb"), group.dir.join("backup"));
     group.join(0, flags);
@@ -44,7 +44,8 @@ fn old_copy_gives_way_and_keeps_its_data() {
 
     group[1].signal("STOP");
     fs::copy(&backup, &record).unwrap();
-    group.start(0, &format!("{flags} --durable --join {}", group.address(1))).wait_view_size(1);
+    let durable = format!("--lease 1s --data-dir $NAME --join {}", group.address(1));
+    group.start(0, &durable).wait_view_size(1);
     group.ok(0, "send void");
     assert_contains(&reunite(&mut group, 1, 0), "web1/set-aside-1");
     let order = |group: &Group| {

@@ -2,7 +2,7 @@
 
 use super::{
     shape::Shapes,
-    trio::{Kind, Trio, field},
+    trio::{Kind, NOT_DURABLE, Trio, field},
     witness::pair_with_witness,
 };
 use crate::harness::{Dir, Group, Process, Starvation, json_lines, retry, wait_until};
@@ -145,7 +145,7 @@ fn order(program: &Path) -> Output {
 
 /// Agents and their client commands.
 fn agents(program: &Path) -> Output {
-    let mut trio = Trio::pair(program, "");
+    let mut trio = Trio::pair(program, NOT_DURABLE);
     let group = &mut trio.group;
     group.start(2, &format!("--data-dir $NAME --observer --join {}", group.address(0)));
     group.wait_output(0, "members", "observer");

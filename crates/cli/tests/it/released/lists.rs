@@ -1,6 +1,6 @@
 //! Interfaces that are lists of names with values: metrics, HTTP paths, exit codes, variables.
 
-use super::trio::Trio;
+use super::trio::{NOT_DURABLE, Trio};
 use crate::harness::{
     Dir, Group, Process, wait_until,
     web::{JSON, request},
@@ -39,7 +39,7 @@ pub(crate) fn missing(was: &List, now: &List) -> Vec<String> {
 
 /// Two agents that have delivered a message and run a job.
 fn pair(program: &Path) -> Group {
-    let group = Trio::pair(program, "--lease 3s").group;
+    let group = Trio::pair(program, &format!("--lease 3s {NOT_DURABLE}")).group;
     group.ok(1, "send hello");
     group.ok(1, "publish news hello");
     group.ok(1, "lock nightly --every 1h -- true");
@@ -195,7 +195,8 @@ pub(crate) fn exit_codes(program: &Path) -> List {
     codes.extend(["members", "doctor --timeout 100ms", "holds"].map(|line| run(&pair, line)));
 
     // The first messages are lost.
-    (0..2).for_each(|index| _ = pair.start(index, "--data-dir $NAME --lease 3s"));
+    let flags = format!("--data-dir $NAME --lease 3s {NOT_DURABLE}");
+    (0..2).for_each(|index| _ = pair.start(index, &flags));
     pair.wait_view();
     pair.ok(1, "send later");
     codes.extend([run(&pair, "deliveries --from 1 --once")]);

@@ -7,6 +7,10 @@ use std::{collections::BTreeMap, path::Path};
 
 pub(crate) const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 
+/// The flags that make an agent of any version lose its ordered messages in a restart.
+pub(crate) const NOT_DURABLE: &str =
+    concat!("--config '", env!("CARGO_MANIFEST_DIR"), "/tests/it/released/not-durable.toml'");
+
 /// Returns a field of an event, or panics with its name.
 pub(crate) fn field<'a>(event: &'a Value, name: &str) -> &'a Value {
     event.get(name).unwrap_or_else(|| panic!("removed: field {name:?} of {event}"))
