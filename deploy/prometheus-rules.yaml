@@ -1,4 +1,4 @@
-# Alert rules for Prometheus, which must scrape /metrics on the port of each agent.
+# Alert rules for Prometheus, which must scrape /metrics on the port of each agent. Set public-metrics = true there.
 groups:
   - name: roundelay
     rules:

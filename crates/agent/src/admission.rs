@@ -1,6 +1,11 @@
-//! Decides which rights a connection has, and limits those from other machines. Unauthenticated
+//! Decides which rights a connection has, and whether there is room for it. Unauthenticated
 //! clients can only make probes.
 
+pub(crate) mod capacity;
+pub(crate) mod users;
+
+use capacity::Capacity;
+use roundelay::Guest;
 use roundelay_client::{
     address::{is_localhost, is_loopback},
     explanation::Explanation,
@@ -9,21 +14,23 @@ use roundelay_program::{args::Security, log::TARGET};
 use std::{
     collections::VecDeque,
     fmt::Display,
+    io,
     net::IpAddr,
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, oneshot},
+    time::Instant,
+};
+use users::LocalUsers;
 
-/// The limit of open connections. Others wait.
-pub(crate) const CONNECTIONS_MAX: u32 = 16_384;
-/// The limit of connections from other machines. It leaves room for the programs of this machine.
-const REMOTE_MAX: usize = CONNECTIONS_MAX as usize / 2;
-/// The most unauthenticated clients that are served at once.
-const UNAUTHENTICATED_MAX: usize = 64;
+/// The least time between two warnings about surplus clients.
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The rights of a caller, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,20 +41,41 @@ pub(crate) enum Caller {
     Trusted,
     /// A client with the group key or a valid certificate.
     Member,
-    /// A client on this machine.
+    /// A client on this machine, whose user the agent serves.
     Local,
 }
 
 /// What the agent knows about the client of a connection.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct Origin {
     pub(crate) caller: Caller,
     /// Whether the client uses an address that only this machine can reach.
     pub(crate) is_at_local_address: bool,
+    /// Whether the client may read the metrics, and other texts with the names of machines.
+    pub(crate) may_monitor: bool,
+    /// The reason why the user of a local client is not served.
+    pub(crate) user_refusal: Option<Arc<str>>,
+    /// The reason why the client may only make probes, if the agent has no room for it.
+    pub(crate) surplus: Option<Arc<str>>,
 }
 
 impl Origin {
-    pub(crate) const LOCAL: Self = Self { caller: Caller::Local, is_at_local_address: true };
+    pub(crate) const LOCAL: Self = Self {
+        caller: Caller::Local,
+        is_at_local_address: true,
+        may_monitor: true,
+        user_refusal: None,
+        surplus: None,
+    };
+}
+
+/// The settings that only `roundelay agent` has.
+#[derive(Default)]
+pub(crate) struct Access {
+    pub(crate) users: LocalUsers,
+    /// The socket, if local programs have to use it.
+    pub(crate) only_socket: Option<PathBuf>,
+    pub(crate) has_public_metrics: bool,
 }
 
 /// Decides which connections are served.
@@ -55,11 +83,17 @@ pub(crate) struct Admission {
     /// Whether every client that reaches the port is trusted.
     is_open: bool,
     has_key: bool,
-    /// The socket, if local programs have to use it.
-    only_socket: Option<PathBuf>,
+    pub(crate) access: Access,
+    pub(crate) capacity: Capacity,
+    clients: Arc<Semaphore>,
+    /// Further room for callers with the key, so that local clients cannot keep other agents out.
+    members: Arc<Semaphore>,
+    /// Limits the connections from other machines, to leave room for the programs of this one.
     remote: Arc<Semaphore>,
-    /// The unauthenticated clients that are being served, oldest first.
-    unauthenticated: Mutex<VecDeque<oneshot::Sender<()>>>,
+    /// The clients that are being served only for a probe or a refusal, oldest first.
+    brief: Mutex<VecDeque<oneshot::Sender<()>>>,
+    /// The time of the last warning about surplus clients.
+    warned: Mutex<Option<Instant>>,
     /// Counts the clients without a trusted certificate.
     pub(crate) refused: Count,
     /// Counts the clients that did not finish the handshake in time.
@@ -69,41 +103,70 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(security: &Security, only_socket: Option<PathBuf>) -> Self {
+    pub(crate) fn new(security: &Security, access: Access) -> Self {
+        let capacity = Capacity::of_process();
+
         Self {
             is_open: security.insecure,
             has_key: security.keys.credentials().is_some(),
-            only_socket,
-            remote: Arc::new(Semaphore::new(REMOTE_MAX)),
-            unauthenticated: Mutex::default(),
+            access,
+            capacity,
+            clients: Arc::new(Semaphore::new(capacity.clients)),
+            members: Arc::new(Semaphore::new(capacity.spare)),
+            remote: Arc::new(Semaphore::new(capacity.clients / 2)),
+            brief: Mutex::default(),
+            warned: Mutex::default(),
             refused: Count::default(),
             silent: Count::default(),
             crowded: Count::default(),
         }
     }
 
-    /// Classifies a TCP connection by its two addresses, and by whether it presents a certificate.
-    pub(crate) fn origin(&self, from: IpAddr, to: IpAddr, has_certificate: bool) -> Origin {
+    /// Classifies a TCP connection. Fails if it has ended.
+    pub(crate) async fn origin(&self, guest: &Guest) -> io::Result<Origin> {
+        let is_at_local_address = self.is_local(guest.remote()?.ip(), guest.local()?.ip());
+
+        let mut user_refusal = None;
+        if is_at_local_address {
+            let checked = self.access.users.check_client(guest.socket()).await;
+            user_refusal = checked.err().map(|error| error.to_string().into());
+        }
+        Ok(self.rights(is_at_local_address, user_refusal, guest.is_trusted()))
+    }
+
+    fn is_local(&self, from: IpAddr, to: IpAddr) -> bool {
         // The source alone proves nothing: a proxy passes strangers to the network address from a
         // loopback address. Without a key, a client that reaches the port could join anyway.
         let is_local_address = if self.has_key { is_localhost(to) } else { is_loopback(to) };
-        let is_at_local_address = is_local_address && is_loopback(from);
+        is_local_address && is_loopback(from)
+    }
 
-        let caller = if is_at_local_address && self.only_socket.is_none() {
+    fn rights(
+        &self,
+        is_at_local_address: bool,
+        user_refusal: Option<Arc<str>>,
+        has_certificate: bool,
+    ) -> Origin {
+        let is_served_user = is_at_local_address && user_refusal.is_none();
+        let caller = if is_served_user && self.access.only_socket.is_none() {
             Caller::Local
         } else if has_certificate {
             Caller::Member
-        } else if self.is_open {
+        } else if self.is_open && !is_at_local_address {
             Caller::Trusted
         } else {
             Caller::Unauthenticated
         };
-        Origin { caller, is_at_local_address }
+
+        // A scraper cannot use the socket, so its user gets the metrics at the port.
+        let may_monitor =
+            caller >= Caller::Trusted || is_served_user || self.access.has_public_metrics;
+        Origin { caller, is_at_local_address, may_monitor, user_refusal, surplus: None }
     }
 
     /// Explains to a client why its call is refused.
-    pub(crate) fn refusal(&self, origin: Origin) -> Explanation {
-        let local = match &self.only_socket {
+    pub(crate) fn refusal(&self, origin: &Origin) -> Explanation {
+        let local = match &self.access.only_socket {
             Some(path) if origin.is_at_local_address => {
                 return format!(
                     "the agent serves local programs only at its socket; set ROUNDELAY_AGENT={}",
@@ -112,6 +175,7 @@ impl Admission {
                 .into();
             }
             Some(_) => "its socket",
+            None if let Some(reason) = &origin.user_refusal => return reason.to_string().into(),
             None => "127.0.0.1",
         };
 
@@ -129,14 +193,34 @@ impl Admission {
         Arc::clone(&self.remote).try_acquire_owned().ok()
     }
 
-    /// Admits an unauthenticated client until it drops the receiver, which completes on eviction.
+    /// Makes room for an authenticated client until the permit is dropped. Fails with the text for a surplus client.
+    pub(crate) fn admit_client(&self, has_key: bool) -> Result<OwnedSemaphorePermit, Arc<str>> {
+        let take = |pool: &Arc<Semaphore>| Arc::clone(pool).try_acquire_owned().ok();
+        if let Some(permit) =
+            take(&self.clients).or_else(|| take(has_key.then_some(&self.members)?))
+        {
+            return Ok(permit);
+        }
+
+        let reason = self.capacity.refusal();
+        self.crowded.add(&reason);
+
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned.is_none_or(|time| time.elapsed() >= WARNING_INTERVAL) {
+            *warned = Some(Instant::now());
+            tracing::warn!(target: TARGET, "refusing new clients: {reason}");
+        }
+        Err(reason.into())
+    }
+
+    /// Admits an unauthenticated or surplus client until it drops the receiver, which completes on eviction.
     /// The oldest client is evicted first: a probe sends its request at once, so idle connections
     /// cannot block it.
-    pub(crate) fn admit_unauthenticated(&self) -> oneshot::Receiver<()> {
+    pub(crate) fn admit_briefly(&self) -> oneshot::Receiver<()> {
         let (slot, evicted) = oneshot::channel();
-        let mut slots = self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.brief.lock().unwrap_or_else(PoisonError::into_inner);
         slots.retain(|slot| !slot.is_closed());
-        if slots.len() >= UNAUTHENTICATED_MAX {
+        if slots.len() >= self.capacity.spare {
             slots.pop_front();
         }
 
@@ -171,8 +255,10 @@ mod tests {
         keyed.keys.group_key = Some("group.key".into());
         let open = Security { insecure: true, ..Security::default() };
         let caller = |security, socket: Option<&str>, from: &str, to: &str| {
-            let admission = Admission::new(security, socket.map(Into::into));
-            admission.origin(from.parse().unwrap(), to.parse().unwrap(), false).caller
+            let access = Access { only_socket: socket.map(Into::into), ..Access::default() };
+            let admission = Admission::new(security, access);
+            let is_local = admission.is_local(from.parse().unwrap(), to.parse().unwrap());
+            admission.rights(is_local, None, false).caller
         };
 
         for local in ["127.0.0.1", "::1", "::ffff:127.0.0.1"] {
@@ -189,20 +275,33 @@ mod tests {
     }
 
     #[test]
+    fn refused_user_needs_the_key() {
+        for insecure in [false, true] {
+            let security = Security { insecure, ..Security::default() };
+            let admission = Admission::new(&security, Access::default());
+            let rights = |has_key| admission.rights(true, Some("refused".into()), has_key);
+
+            assert_eq!(rights(false).caller, Caller::Unauthenticated);
+            assert!(!rights(false).may_monitor);
+            assert_eq!(rights(true).caller, Caller::Member);
+        }
+    }
+
+    #[test]
     fn oldest_client_is_evicted() {
-        let admission = Admission::new(&Security::default(), None);
+        let admission = Admission::new(&Security::default(), Access::default());
         let mut all: Vec<_> =
-            (0..UNAUTHENTICATED_MAX).map(|_| admission.admit_unauthenticated()).collect();
+            (0..admission.capacity.spare).map(|_| admission.admit_briefly()).collect();
 
         drop(all.remove(1));
-        all.push(admission.admit_unauthenticated());
+        all.push(admission.admit_briefly());
         let is_served = |evicted: &mut oneshot::Receiver<()>| {
             evicted.try_recv() == Err(oneshot::error::TryRecvError::Empty)
         };
 
         assert!(all.iter_mut().all(is_served), "a closed connection frees its slot");
 
-        all.push(admission.admit_unauthenticated());
+        all.push(admission.admit_briefly());
         assert!(!is_served(&mut all[0]) && all[1..].iter_mut().all(is_served));
     }
 }

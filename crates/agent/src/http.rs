@@ -4,6 +4,7 @@ mod assets;
 pub mod dashboard;
 pub(crate) mod feed;
 mod group_feed;
+pub(crate) mod introduction;
 pub(crate) mod metrics;
 
 use crate::{
@@ -28,7 +29,10 @@ use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay::Topic;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::{api::v1, web::WITHOUT_FINDINGS};
+use roundelay_client::{
+    api::v1,
+    web::{INTRODUCTION_PATH, Introduction},
+};
 use roundelay_program::Shutdown;
 use serde::Deserialize;
 use serde_json::json;
@@ -37,6 +41,11 @@ use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
 /// The largest message that a page may send, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
+/// With this query, `/metrics` runs no checks.
+const WITHOUT_FINDINGS: &str = "findings=off";
+
+const METRICS_ARE_CLOSED: &str = "other machines get the metrics only with the key of the group; to open them to \
+                                  everybody, start the agent with --public-metrics";
 const USE_LOCALHOST: &str = "use localhost or 127.0.0.1 as the host in the address";
 
 /// The headers of every response that does not set them itself. They isolate the pages from other sites.
@@ -70,6 +79,7 @@ pub(crate) fn routes(front: FrontEnd) -> Router {
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
+        .route(INTRODUCTION_PATH, get(introduce))
         .route("/api/feed", get(own))
         .route("/api/group", get(group))
         .route("/api/picture", get(picture))
@@ -82,7 +92,7 @@ pub(crate) fn routes(front: FrontEnd) -> Router {
         .with_state(Arc::new(front))
 }
 
-/// Applies the agent's access rules to pages that are served on loopback only.
+/// Applies the agent's rules for browsers to pages whose connections have passed [`LocalUsers`](crate::LocalUsers).
 pub fn guarded(pages: Router) -> Router {
     protected(pages).layer(Extension(Origin::LOCAL))
 }
@@ -94,10 +104,18 @@ pub(crate) fn protected(pages: Router) -> Router {
 
 /// Refuses requests that the caller may not make, and adds the headers to the answer.
 async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Next) -> Response {
-    let mut answer = match refusal(origin, &request) {
-        None => next.run(request).await,
-        Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+    let path = request.uri().path();
+    let is_probe = matches!(path, "/livez" | "/readyz" | "/metrics" | INTRODUCTION_PATH);
+
+    let mut answer = match (refusal(&origin, &request), &origin.surplus) {
+        (Some(why), _) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+        (None, Some(why)) if !is_probe => unavailable(why),
+        (None, _) => next.run(request).await,
     };
+    // The reason why an agent is not ready can name other machines.
+    if !origin.may_monitor && answer.status() == StatusCode::SERVICE_UNAVAILABLE {
+        answer = unavailable("not ready; `roundelay doctor` on the machine of the agent says why");
+    }
 
     for (name, value) in HEADERS {
         answer.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
@@ -106,7 +124,7 @@ async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Nex
 }
 
 /// The reason to refuse this request, if there is one.
-fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
+fn refusal<'a>(origin: &'a Origin, request: &Request) -> Option<&'a str> {
     let path = request.uri().path();
     if matches!(path, "/livez" | "/readyz") {
         return None;
@@ -115,13 +133,21 @@ fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
     // The host header reveals a site that resolves its name to this machine (DNS rebinding).
     let local_host = host(request).filter(|host| is_local_host(host.host()));
     if path == "/metrics" {
+        if !origin.may_monitor {
+            return Some(origin.user_refusal.as_deref().unwrap_or(METRICS_ARE_CLOSED));
+        }
+
         // Scrapers may use any name for the machine, and so may everybody at its network address.
         let is_refused =
             origin.is_at_local_address && local_host.is_none() && is_from_browser(request);
         return is_refused.then_some(USE_LOCALHOST);
     }
 
-    let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
+    let is_for_agents = matches!(path, "/api/feed" | INTRODUCTION_PATH);
+    let required = if is_for_agents { Caller::Trusted } else { Caller::Local };
+    if origin.caller < required && origin.user_refusal.is_some() {
+        return origin.user_refusal.as_deref();
+    }
     if origin.caller < required && origin.is_at_local_address {
         return Some(
             "this agent serves this page only at its socket; forward a port to it: ssh -L 8080:SOCKET HOST",
@@ -187,6 +213,10 @@ fn unavailable(why: impl Display) -> Response {
 async fn metrics(State(front): State<Arc<FrontEnd>>, uri: Uri, headers: HeaderMap) -> Response {
     let with_findings = uri.query() != Some(WITHOUT_FINDINGS);
     metrics::page(&headers, front.metrics.text(with_findings).await)
+}
+
+async fn introduce(State(front): State<Arc<FrontEnd>>) -> Json<Introduction> {
+    Json(introduction::of_running(&front.status).await)
 }
 
 /// A file of the dashboard.
@@ -279,20 +309,30 @@ mod tests {
             request = request.header(*name, *value);
         }
 
-        let origin = Origin { caller, is_at_local_address: caller == Caller::Local };
-        refusal(origin, &request.body(Body::empty()).unwrap()).is_none()
+        let origin = Origin {
+            caller,
+            is_at_local_address: caller == Caller::Local,
+            may_monitor: caller >= Caller::Trusted,
+            ..Origin::LOCAL
+        };
+        refusal(&origin, &request.body(Body::empty()).unwrap()).is_none()
     }
 
     #[test]
     fn remote_callers_get_only_probes() {
         let host = [("host", "localhost:7464")];
-        for path in ["/livez", "/readyz", "/metrics"] {
+        for path in ["/livez", "/readyz"] {
             assert!(is_allowed(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
         }
 
-        for path in ["/", "/api/group", "/api/picture", "/api/send", "/api/feed"] {
+        let for_agents = ["/api/feed", "/metrics", INTRODUCTION_PATH];
+        for path in ["/", "/api/group", "/api/picture", "/api/send"].into_iter().chain(for_agents) {
             assert!(!is_allowed(Caller::Unauthenticated, path, &host), "{path}");
-            assert_eq!(is_allowed(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
+            assert_eq!(
+                is_allowed(Caller::Trusted, path, &host),
+                for_agents.contains(&path),
+                "{path}"
+            );
             assert!(is_allowed(Caller::Local, path, &host), "{path}");
         }
     }

@@ -51,6 +51,7 @@ mod status;
 mod systemd;
 
 pub use self::http::{dashboard, guarded};
+pub use admission::users::LocalUsers;
 pub use lifecycle::{ROUNDED_FENCES, check, has_rounded_fences, hosted, reload::ReadSettings, run};
 pub use options::Options;
 pub use picture::{findings::FindingLine, labels::Labels};

@@ -8,7 +8,7 @@ pub(crate) mod service;
 mod socket;
 pub(crate) mod waiting;
 
-use crate::admission::{Admission, CONNECTIONS_MAX, Caller, Origin};
+use crate::admission::{Admission, Caller, Origin};
 use entrance::pause_after;
 use futures_util::future::OptionFuture;
 use hyper_util::{
@@ -24,7 +24,6 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     error::Error,
     io,
-    net::IpAddr,
     pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -43,7 +42,7 @@ const CALLS_MAX: u32 = 16_384;
 const HEADER_BYTES_MAX: u32 = 8 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The lifetime of an unauthenticated connection, which is enough for a probe.
+/// The lifetime of an unauthenticated or surplus connection, which is enough for a probe or a refusal.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long connections can finish when the agent exits.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
@@ -77,9 +76,9 @@ impl Server {
         socket: Option<UnixListener>,
     ) -> Self {
         let server = Self {
+            permits: Arc::new(Semaphore::new(admission.capacity.connections())),
             admission: Arc::new(admission),
             stage: watch::Sender::new(Stage::Starting),
-            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX as usize)),
             closing: Shutdown::new(),
         };
 
@@ -94,7 +93,8 @@ impl Server {
     /// Stops accepting clients, and lets the connected ones read their last answers.
     pub(crate) async fn close(&self) {
         self.closing.request();
-        let _ = timeout(CLOSE_TIMEOUT, self.permits.acquire_many(CONNECTIONS_MAX)).await;
+        let all = self.admission.capacity.connections() as u32;
+        let _ = timeout(CLOSE_TIMEOUT, self.permits.acquire_many(all)).await;
     }
 
     async fn accept(self, mut guests: mpsc::Receiver<Guest>, socket: Option<UnixListener>) {
@@ -108,7 +108,7 @@ impl Server {
                 })),
                 Some(accepted) = at_socket => match accepted {
                     Ok((stream, _)) => drop(tokio::spawn(async move {
-                        server.serve_authenticated(stream, Origin::LOCAL).await;
+                        server.serve(stream, Origin::LOCAL, false).await;
                         drop(permit);
                     })),
                     Err(error) => pause_after(&error).await,
@@ -120,11 +120,12 @@ impl Server {
 
     async fn serve_guest(&self, guest: Guest) {
         let admission = &self.admission;
-        let (from, to) = match addresses(&guest) {
-            Ok(addresses) => addresses,
+        let origin = match admission.origin(&guest).await {
+            Ok(origin) => origin,
             Err(error) => return log_early_end(&error),
         };
-        let origin = admission.origin(from, to, guest.is_trusted());
+        let has_key = guest.is_trusted();
+        let is_from_here = guest.remote().is_ok_and(|from| is_loopback(from.ip()));
 
         let is_remote = origin.caller != Caller::Local;
         let permit = if is_remote { admission.admit() } else { None };
@@ -141,13 +142,34 @@ impl Server {
             Ok(Err(error)) => return log_early_end(&error),
             Err(_) => return admission.silent.add("no handshake in time"),
         };
-        if origin.caller != Caller::Unauthenticated {
-            return self.serve_authenticated(stream, origin).await;
+        if origin.caller == Caller::Unauthenticated {
+            // A program on this machine may use HTTP/2, so that it learns why its call is refused.
+            return self.serve_briefly(stream, origin, is_from_here).await;
         }
+        self.serve(stream, origin, has_key).await;
+    }
 
-        let evicted = admission.admit_unauthenticated();
-        // A program on this machine may use HTTP/2, so that it learns why its call is refused.
-        let connection = Box::pin(serve_http(stream, self.router(origin), is_loopback(from)));
+    /// Serves an authenticated client if there is room. Otherwise the client learns why there is none.
+    async fn serve<S>(&self, stream: S, origin: Origin, has_key: bool)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + 'static,
+    {
+        match self.admission.admit_client(has_key) {
+            Ok(_permit) => self.serve_authenticated(stream, origin).await,
+            Err(reason) => {
+                self.serve_briefly(stream, Origin { surplus: Some(reason), ..origin }, true).await;
+            }
+        }
+    }
+
+    async fn serve_briefly<S>(&self, stream: S, origin: Origin, allows_http2: bool)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + 'static,
+    {
+        let admission = &self.admission;
+        let evicted = admission.admit_briefly();
+        let connection = Box::pin(serve_http(stream, self.router(origin), allows_http2));
+
         tokio::select! {
             _ = timeout(PROBE_TIMEOUT, connection) => {}
             _ = evicted => admission.crowded.add("newer connections need the slot"),
@@ -186,11 +208,6 @@ impl Server {
             closed_by_agent: Arc::default(),
         }
     }
-}
-
-/// The IP address of a client, and the one that it has called.
-fn addresses(guest: &Guest) -> io::Result<(IpAddr, IpAddr)> {
-    Ok((guest.remote()?.ip(), guest.local()?.ip()))
 }
 
 fn log_early_end(error: &io::Error) {

@@ -1,7 +1,7 @@
 //! Builds all parts of a running agent, and gives each part the others that it uses.
 
 use crate::{
-    admission::Admission,
+    admission::{Access, Admission},
     events,
     group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
@@ -136,7 +136,7 @@ impl AgentState {
     pub fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) -> BoxFuture<'static, ()> {
         // Without the box, each calling crate would compile the server again.
         Box::pin(async move {
-            let admission = Admission::new(&self.options.security, None);
+            let admission = Admission::new(&self.options.security, Access::default());
             self.serve_with(Server::start(admission, guests, None)).await;
         })
     }

@@ -1,25 +1,23 @@
 //! HTTP requests to the port of an agent.
 
 use bytes::Bytes;
-use http::{Request, Response, header};
+use http::{Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use roundelay::{Credentials, host::net::TcpStream};
-use std::{
-    io,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use roundelay::{Credentials, Distrust, host::net::TcpStream};
+use serde::{Deserialize, Serialize};
+use std::{error::Error, io, iter::successors, time::SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// With this query, `/metrics` runs no checks. The checks read the metrics of other agents, and must not start theirs.
-pub const WITHOUT_FINDINGS: &str = "findings=off";
+/// The path of the [`Introduction`]. It is a page, and not a call, so that agents with different protocols can read it.
+pub const INTRODUCTION_PATH: &str = "/api/introduction";
 
-/// The size limit of the metrics of an agent, in bytes.
-const TEXT_BYTES_MAX: usize = 8 << 20;
+/// The size limit of an introduction, in bytes.
+const INTRODUCTION_BYTES_MAX: usize = 8 << 20;
 
-/// The part of an agent's metrics that identifies it. Reading it needs no credentials.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Identifies an agent to the others of its group. Reading it needs the same rights as joining.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Introduction {
     pub name: String,
     pub version: String,
@@ -40,64 +38,40 @@ pub struct Introduction {
 }
 
 /// Identifies the agent at `address`.
-pub async fn introduction(address: &str) -> io::Result<Introduction> {
-    introduction_over(TcpStream::connect(address).await?).await
+pub async fn introduction(
+    address: &str,
+    credentials: Option<&Credentials>,
+) -> io::Result<Introduction> {
+    introduction_over(TcpStream::connect(address).await?, credentials).await
 }
 
 /// Identifies the agent at the other end of a new connection.
-pub async fn introduction_over(stream: TcpStream) -> io::Result<Introduction> {
-    let answer = request(stream, &format!("/metrics?{WITHOUT_FINDINGS}")).await?;
-    let body = Limited::new(answer.into_body(), TEXT_BYTES_MAX).collect().await;
-    let metrics = body.map_err(io::Error::other)?.to_bytes();
+pub async fn introduction_over(
+    stream: TcpStream,
+    credentials: Option<&Credentials>,
+) -> io::Result<Introduction> {
+    let answer = get_over(stream, credentials, INTRODUCTION_PATH).await?;
+    let status = answer.status();
+    let body = Limited::new(answer.into_body(), INTRODUCTION_BYTES_MAX).collect().await;
+    let body = body.map_err(io::Error::other)?.to_bytes();
 
-    let reason = "the server at this address is not a roundelay agent";
-    parse(&String::from_utf8_lossy(&metrics)).ok_or(io::Error::other(reason))
-}
-
-/// Parses the metrics.
-fn parse(text: &str) -> Option<Introduction> {
-    let samples = |name: &'static str| text.lines().filter_map(move |line| line.strip_prefix(name));
-
-    let agent = samples("roundelay_agent_info{").next()?;
-    let view = samples("roundelay_view_number ").next()?.trim().parse().ok()?;
-    let time = samples("roundelay_time_seconds ").next()?.trim().parse().ok()?;
-    let time = UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(time).ok()?)?;
-    let links = samples("roundelay_link_up{").filter(|link| link.trim_end().ends_with("} 1"));
-
-    Some(Introduction {
-        name: label(agent, "node")?,
-        version: label(agent, "version")?,
-        view,
-        stored: samples("roundelay_last_member_view ").find_map(|view| view.trim().parse().ok()),
-        quorum: samples("roundelay_quorum 1").next().is_some(),
-        observes: samples("roundelay_observer 1").next().is_some(),
-        connected: links.filter_map(|link| label(link, "peer")).collect(),
-        time,
-        drains: samples("roundelay_draining 1").next().is_some(),
+    if status == StatusCode::FORBIDDEN {
+        let reason = "it refuses this agent, for lack of its key or because of the user or version";
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
+    }
+    serde_json::from_slice(&body).map_err(|_| {
+        io::Error::other("the server at this address is not a roundelay agent of this version")
     })
 }
 
-/// The value of a label, in the text after the opening brace of a sample. Names can contain
-/// quotes and backslashes, which the metrics escape.
-fn label(mut labels: &str, wanted: &str) -> Option<String> {
-    loop {
-        let (name, quoted) = labels.split_once("=\"")?;
-        let mut rest = quoted.chars();
-        let mut value = String::new();
-        loop {
-            match rest.next()? {
-                '"' => break,
-                '\\' => value.push(rest.next()?),
-                other => value.push(other),
-            }
-        }
-
-        if name == wanted {
-            return Some(value);
-        }
-        labels = rest.as_str().strip_prefix(',')?;
-    }
+/// Whether a request has failed because one side does not accept the key or the certificate of the other.
+pub fn is_distrust(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(cause) if cause.is::<Distrust>() || cause.is::<Untrusted>())
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("it does not accept the key or the certificate of this agent")]
+struct Untrusted;
 
 /// Requests `path` from the agent at `address`. With credentials, the caller counts as a member.
 pub async fn get(
@@ -105,11 +79,19 @@ pub async fn get(
     credentials: Option<&Credentials>,
     path: &str,
 ) -> io::Result<Response<Incoming>> {
-    let stream = TcpStream::connect(address).await?;
-    match credentials {
-        Some(credentials) => request(credentials.call_over(stream, b"http/1.1").await?, path).await,
-        None => request(stream, path).await,
-    }
+    get_over(TcpStream::connect(address).await?, credentials, path).await
+}
+
+async fn get_over(
+    stream: TcpStream,
+    credentials: Option<&Credentials>,
+    path: &str,
+) -> io::Result<Response<Incoming>> {
+    stream.set_nodelay(true)?;
+    let Some(credentials) = credentials else { return request(stream, path).await };
+
+    // Boxed, because each caller would keep the memory for TLS otherwise.
+    Box::pin(async { request(credentials.call_over(stream, b"http/1.1").await?, path).await }).await
 }
 
 async fn request(
@@ -119,30 +101,26 @@ async fn request(
     let (mut calls, connection) =
         http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The task ends when the response is dropped.
-    tokio::spawn(connection);
+    let connection = tokio::spawn(connection);
 
     // The agent accepts only local host names.
     let request = Request::get(path).header(header::HOST, "localhost").body(Empty::<Bytes>::new());
     let request = request.expect("the path is valid");
-    calls.send_request(request).await.map_err(io::Error::other)
+    let failure = match calls.send_request(request).await {
+        Ok(answer) => return Ok(answer),
+        Err(failure) => failure,
+    };
+
+    // If the connection has failed before the request left, only its task knows the cause.
+    drop(calls);
+    let failure = connection.await.ok().and_then(Result::err).unwrap_or(failure);
+    Err(if is_alert(&failure) { io::Error::other(Untrusted) } else { io::Error::other(failure) })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn introduction_is_parsed() {
-        let text = "# HELP x y\nroundelay_agent_info{node=\"web1\",version=\"0.1.0\"} 1\n\
-                    roundelay_view_number 3\nroundelay_time_seconds 12.5\nroundelay_link_up{peer=\"web2\"} 1\n\
-                    roundelay_link_up{peer=\"web3\"} 0\n";
-
-        let agent = parse(text).unwrap();
-        assert_eq!((agent.name.as_str(), agent.version.as_str(), agent.view), ("web1", "0.1.0", 3));
-        assert_eq!(agent.connected, ["web2"]);
-        assert_eq!(agent.time, UNIX_EPOCH + Duration::from_millis(12_500));
-
-        assert_eq!(parse(&text.replace("12.5", "-1e300")), None);
-        assert_eq!(parse("up 1\n"), None);
-    }
+/// With TLS 1.3, a server rejects a certificate only after the handshake, with an alert in place of its answer.
+fn is_alert(error: &hyper::Error) -> bool {
+    let mut causes = successors(error.source(), |&cause| cause.source());
+    causes.any(|cause| {
+        cause.downcast_ref().is_some_and(|it: &io::Error| it.kind() == io::ErrorKind::InvalidData)
+    })
 }

@@ -1,11 +1,13 @@
 //! Serves pages without an agent, and opens pages in a browser.
 
-use axum::Router;
+use axum::{Router, http::StatusCode};
 use hyper::server::conn::http1::Builder;
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
+use roundelay::host::net::TcpStream;
+use roundelay_agent::LocalUsers;
 use std::{
     process::{Command, Stdio},
     sync::Arc,
@@ -22,9 +24,10 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(300);
 
 /// Serves `pages` over HTTP/1.1 forever. A connection lasts for at most `lifetime`. While there are
-/// too many connections, new ones are closed.
+/// too many connections, new ones are closed. The local users of an agent are served, and others are told why not.
 pub(crate) async fn serve(listener: TcpListener, pages: Router, lifetime: Duration) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let users = LocalUsers::default();
     let mut builder = Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
 
@@ -35,9 +38,19 @@ pub(crate) async fn serve(listener: TcpListener, pages: Router, lifetime: Durati
         };
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
 
-        let pages = TowerToHyperService::new(pages.clone());
-        let connection = builder.serve_connection(TokioIo::new(stream), pages);
+        let (builder, users, pages) = (builder.clone(), users.clone(), pages.clone());
         tokio::spawn(async move {
+            let stream = TcpStream::Real(stream);
+            let (pages, lifetime) = match users.check_client(&stream).await {
+                Ok(()) => (pages, lifetime),
+                Err(refusal) => {
+                    let answer = (StatusCode::FORBIDDEN, format!("{refusal}\n"));
+                    (Router::new().fallback(async move || answer), HEADER_TIMEOUT)
+                }
+            };
+
+            let pages = TowerToHyperService::new(pages);
+            let connection = builder.serve_connection(TokioIo::new(stream), pages);
             // An error only concerns this client.
             let _ = timeout(lifetime, connection).await;
             drop(permit);

@@ -16,7 +16,7 @@ use crate::{
     node::Node,
     plan::{Neighbors, Options},
     rumor::{UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
-    transport::{Guest, Profile},
+    transport::{Guest, LocalPeers, Profile},
 };
 use roundelay_core::gossip::Strategy;
 #[cfg(any(feature = "disk", feature = "recording"))]
@@ -137,6 +137,13 @@ impl Builder {
     #[doc(hidden)]
     pub fn profile(mut self, profile: Arc<dyn Profile>) -> Self {
         self.options.profile = Some(profile);
+        self
+    }
+
+    /// Limits the processes of this machine that can be peers of a node without credentials.
+    #[doc(hidden)]
+    pub fn local_peers(mut self, peers: Arc<dyn LocalPeers>) -> Self {
+        self.options.local_peers = Some(peers);
         self
     }
 

@@ -144,9 +144,12 @@ pub use storage::{forget_group, remembers_group, set_group_aside};
 #[doc(hidden)]
 pub use storage::{other_owner, saved_addresses};
 pub use traffic::Traffic;
+#[cfg(feature = "tls")]
 #[doc(hidden)]
-pub use transport::Profile;
+pub use transport::GuestTls;
 pub use transport::{FailedLink, Guest, RefusedCalls};
+#[doc(hidden)]
+pub use transport::{LocalPeers, Profile};
 pub use wire::PROTOCOL;
 
 /// Compiles the examples of the manual. The file is a link, so that the package contains it.

@@ -8,7 +8,7 @@ use crate::{
     rumor::RumorItem,
     security::Credentials,
     storage::members::Contact,
-    transport::{Guest, Profile},
+    transport::{Guest, LocalPeers, Profile},
 };
 use roundelay_core::{
     InstanceId, Name, NodeId,
@@ -57,6 +57,7 @@ pub(crate) struct Options {
     pub(crate) rumor_mailboxes: Vec<Arc<Mailbox<RumorItem>>>,
     pub(crate) guests: Option<mpsc::Sender<Guest>>,
     pub(crate) profile: Option<Arc<dyn Profile>>,
+    pub(crate) local_peers: Option<Arc<dyn LocalPeers>>,
 }
 
 /// The group that a node belongs to.

@@ -9,12 +9,15 @@ pub(crate) mod failed;
 pub(crate) mod framing;
 pub(crate) mod graceful;
 mod guest;
+#[cfg(feature = "tls")]
+mod guest_tls;
 #[cfg_attr(not(feature = "tls"), path = "disabled/handshake.rs")]
 mod handshake;
 pub(crate) mod inbound;
 mod join_check;
 mod joining;
 pub(crate) mod listener;
+mod local_peers;
 mod loopback;
 pub(crate) mod outbox;
 mod pacer;
@@ -30,6 +33,9 @@ mod tests;
 
 pub use failed::FailedLink;
 pub use guest::Guest;
+#[cfg(feature = "tls")]
+pub use guest_tls::GuestTls;
+pub use local_peers::LocalPeers;
 pub use profile::Profile;
 pub use refusals::RefusedCalls;
 
@@ -55,6 +61,7 @@ pub(crate) struct Identity {
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) admission: Admission,
     pub(crate) profile: Option<Arc<dyn Profile>>,
+    pub(crate) local_peers: Option<Arc<dyn LocalPeers>>,
 }
 
 impl Identity {

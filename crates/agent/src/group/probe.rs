@@ -1,8 +1,11 @@
 //! Asks a member for its state, at the address that its peers use. `doctor` and `force` both judge by this whether it is alive.
 
-use roundelay::host::{
-    clock::wall_time,
-    net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
+use roundelay::{
+    Credentials,
+    host::{
+        clock::wall_time,
+        net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
+    },
 };
 use roundelay_client::{api::v1, web};
 use roundelay_program::output::without_codes;
@@ -35,8 +38,6 @@ pub(crate) struct Probe {
     pub(crate) drains: bool,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
-    /// Whether one side refuses the credentials of the other. Only the checks of health try that.
-    pub(crate) has_other_key: bool,
     /// Its fitness, if the agent has asked for it. Only `doctor` also gets the state of its disk and its files.
     pub(crate) examined: Option<Result<v1::ExamineResponse, String>>,
 }
@@ -49,6 +50,8 @@ pub(crate) enum Failure {
     Absent(String),
     /// Its port accepts connections, but no agent answers.
     Unidentified(String),
+    /// An agent answers, but one side refuses the key or the certificate of the other.
+    Distrusted(String),
     /// DNS answers that its name does not exist.
     UnknownName(String),
     /// DNS fails, so the probe has not reached its machine.
@@ -83,7 +86,7 @@ impl Fate {
             Ok(probe) if probe.observes || (is_behind(probe) && probe.reaches(from)) => {
                 Self::Outdated
             }
-            Ok(_) => Self::Running,
+            Ok(_) | Err(Failure::Distrusted(_)) => Self::Running,
             Err(Failure::Unidentified(_) | Failure::Unresolved(_)) => Self::Unidentified,
             Err(
                 Failure::Silent(_)
@@ -116,6 +119,7 @@ impl Failure {
         let (Self::Silent(text)
         | Self::Absent(text)
         | Self::Unidentified(text)
+        | Self::Distrusted(text)
         | Self::UnknownName(text)
         | Self::Unresolved(text)
         | Self::Stranger(text)) = self;
@@ -144,7 +148,11 @@ impl From<ConnectError> for Failure {
     }
 }
 
-pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
+pub(crate) async fn probe(
+    name: &str,
+    address: &str,
+    credentials: Option<Credentials>,
+) -> Result<Probe, Failure> {
     if address.is_empty() {
         return Err(Failure::Absent("its address is unknown".into()));
     }
@@ -157,11 +165,18 @@ pub(crate) async fn probe(name: &str, address: &str) -> Result<Probe, Failure> {
     let limit = TimeLimit::Until(deadline);
     let stream = connect_by_name(address, Lookup::Fresh, limit, TcpStream::connect_to).await?;
 
-    let answer = match timeout_at(deadline, web::introduction_over(stream)).await {
-        Ok(answer) => answer.map_err(|error| without_codes(error.to_string())),
-        Err(_) => Err(format!("no answer within {PROBE_TIMEOUT:?}, although its port is open")),
+    let asking = web::introduction_over(stream, credentials.as_ref());
+    let answer = match timeout_at(deadline, asking).await {
+        Ok(Ok(answer)) => answer,
+        Ok(Err(error)) if web::is_distrust(&error) => {
+            return Err(Failure::Distrusted(error.to_string()));
+        }
+        Ok(Err(error)) => return Err(Failure::Unidentified(without_codes(error.to_string()))),
+        Err(_) => {
+            let text = format!("no answer within {PROBE_TIMEOUT:?}, although its port is open");
+            return Err(Failure::Unidentified(text));
+        }
     };
-    let answer = answer.map_err(Failure::Unidentified)?;
     let took = started.elapsed();
     if answer.name != name {
         return Err(Failure::Stranger(format!("another agent answers there: {}", answer.name)));

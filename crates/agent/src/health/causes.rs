@@ -98,9 +98,14 @@ impl<'a> Causes<'a> {
             Some(Ok(probe)) if !probe.in_group => {
                 observed_at(address, |at| format!("responds at {at}, but is not in the group"))
             }
-            Some(Ok(_)) => observed_at(address, |at| {
+            Some(Ok(_) | Err(Failure::Distrusted(_))) => observed_at(address, |at| {
                 format!("responds at {at}, but cannot work with this agent")
             }),
+            Some(Err(Failure::Unidentified(_))) if self.evidence.has_other_protocol(&node.name) => {
+                observed_at(address, |at| {
+                    format!("responds at {at}, but cannot work with this agent")
+                })
+            }
             Some(Err(why)) if !address.is_empty() => {
                 observed_at(address, |at| format!("not reachable at {at}: {}", why.text()))
             }

@@ -171,6 +171,8 @@ impl Evidence<'_> {
             Fate::Gone | Fate::Unidentified if self.answers().any(|it| it.reaches(name)) => {
                 Fate::Running
             }
+            // The handshake has identified it.
+            Fate::Unidentified if self.has_other_protocol(name) => Fate::Running,
             fate => fate,
         }
     }

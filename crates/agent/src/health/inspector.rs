@@ -1,10 +1,10 @@
-//! Asks another member about its key, its fitness and its disk.
+//! Asks another member about its fitness and its disk.
 
-use super::probe::{PROBE_TIMEOUT, Probe, probe};
+use super::probe::{PROBE_TIMEOUT, Probe};
 use roundelay::Credentials;
 use roundelay_client::{
-    api::{Failure, v1},
-    connection::{Agent, Client, MemberTarget, is_distrust},
+    api::v1,
+    connection::{Agent, Client, MemberTarget},
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -23,7 +23,7 @@ pub struct Inspector {
 /// How much an agent finds out about the other members. Each depth includes the ones before it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// Whether they accept its key.
+    /// Only their answers to a probe, which also shows whether they accept its key.
     Keys,
     /// Whether their status says that they are unfit to vote.
     Fitness,
@@ -35,7 +35,6 @@ pub(crate) enum Depth {
 enum Obstacle {
     /// It does not offer the call to this agent, which is no fault.
     NotOffered,
-    Credentials,
     Other(String),
 }
 
@@ -49,14 +48,13 @@ impl From<Status> for Obstacle {
 }
 
 impl Inspector {
-    /// Completes the answer of a member. Links outlive their keys, so only a new connection shows whether those match.
+    /// Completes the answer of a member.
     pub(super) async fn inspect(&self, address: &str, answer: &mut Probe) {
-        let mut connected = within(PROBE_TIMEOUT, self.connect(address)).await;
-        if matches!(connected, Err(Obstacle::Credentials)) {
-            // A connection that breaks by chance looks like a refusal, but only once.
-            connected = within(PROBE_TIMEOUT, self.connect(address)).await;
+        if matches!(self.depth, Depth::Keys) {
+            return;
         }
 
+        let connected = within(PROBE_TIMEOUT, self.connect(address)).await;
         let examined = match (connected, self.depth) {
             (Ok((mut calls, _)), Depth::Disks) => {
                 let examine =
@@ -66,20 +64,13 @@ impl Inspector {
             (Ok((_, status)), Depth::Fitness) => {
                 Ok(v1::ExamineResponse { unfit: status.unfit, ..<_>::default() })
             }
-            (Err(obstacle), Depth::Disks) | (Err(obstacle @ Obstacle::Credentials), _) => {
-                Err(obstacle)
-            }
+            (Err(obstacle), Depth::Disks) => Err(obstacle),
             (Ok(_), Depth::Keys) | (Err(_), _) => return,
         };
 
         match examined {
             Ok(examined) => answer.examined = Some(Ok(examined)),
             Err(Obstacle::NotOffered) => {}
-            Err(Obstacle::Credentials) => {
-                // The member may just have stopped.
-                answer.has_other_key =
-                    probe(&answer.name, address).await.is_ok_and(|it| it.in_group);
-            }
             Err(Obstacle::Other(text)) => answer.examined = Some(Err(text)),
         }
     }
@@ -91,18 +82,11 @@ impl Inspector {
         let mut calls = match Box::pin(Agent::reach_member(&target)).await {
             Ok(agent) => agent.calls,
             Err(_) if !has_key => return Err(Obstacle::NotOffered),
-            Err(error) if is_distrust(&error) => return Err(Obstacle::Credentials),
             Err(error) => return Err(Obstacle::Other(error.to_string())),
         };
 
-        // With TLS 1.3, a member that does not trust this agent disconnects only after the handshake.
-        match calls.status(v1::StatusRequest { local: true }).await {
-            Ok(status) => Ok((calls, status.into_inner())),
-            Err(status) if has_key && matches!(Failure::of(&status), Failure::Disconnected) => {
-                Err(Obstacle::Credentials)
-            }
-            Err(status) => Err(status.into()),
-        }
+        let status = calls.status(v1::StatusRequest { local: true }).await?;
+        Ok((calls, status.into_inner()))
     }
 }
 

@@ -29,7 +29,8 @@ pub(super) async fn probe_all(facts: &Facts) -> Probes {
     }
 
     let probes = chosen.into_iter().map(async |node| {
-        let mut probed = probe(&node.name, &node.address).await;
+        let credentials = inspector.as_ref().and_then(|it| it.credentials.clone());
+        let mut probed = probe(&node.name, &node.address, credentials).await;
         if let (Ok(answer), Some(inspector)) = (&mut probed, inspector)
             && (answer.in_group || (answer.observes && status.quorum))
         {
@@ -46,6 +47,12 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         _ if evidence.is_merely_absent(node) => None,
         // The finding about the versions covers it.
         None if evidence.has_other_protocol(&node.name) => None,
+        // Links outlive their keys. The finding about the keys covers such a member.
+        Some(Err(Failure::Distrusted(_)))
+            if node.state() == v1::member::State::Up && evidence.refusal(&node.name).is_none() =>
+        {
+            None
+        }
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         // The finding about its fitness says why it is no member.

@@ -5,7 +5,7 @@ use super::{
     evidence::Evidence,
     finding::{Check, finding},
     fitness,
-    probe::Probe,
+    probe::{Failure, Probe},
 };
 use roundelay::host::clock::wall_time;
 use roundelay_client::{
@@ -46,7 +46,8 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
 fn other_keys(evidence: &Evidence<'_>) -> Option<Finding> {
     // An own certificate that has expired has its finding already, and so has a link that fails.
     let own = evidence.examined.certificate.as_ref()?.in_use.as_ref()?;
-    let others = evidence.answers().filter(|it| it.has_other_key).map(|it| it.name.as_str());
+    let others = evidence.probes.iter().filter(|(_, it)| matches!(it, Err(Failure::Distrusted(_))));
+    let others = others.map(|(name, _)| name.as_str());
     let names: Vec<&str> = others.filter(|name| evidence.refusal(name).is_none()).collect();
     if names.is_empty() || !own.problem.is_empty() {
         return None;

@@ -255,8 +255,8 @@ impl Metrics {
     }
 }
 
-/// The metrics that identify this agent (see `roundelay_client::web`), for the time before its node runs.
-pub(crate) fn introduction(node: &Name, knows_group: bool) -> String {
+/// The metrics of an agent whose node does not run yet.
+pub(crate) fn before_start(node: &Name, knows_group: bool) -> String {
     let mut registry = Registry::with_prefix("roundelay");
     agent(&mut registry, node, 0);
     if !knows_group {

@@ -4,13 +4,17 @@ use super::{
     Server,
     socket::{self, SocketFile},
 };
-use crate::{admission::Admission, args::Agent};
-use roundelay::{Guest, host::net::TcpListener};
+use crate::{
+    admission::{Access, Admission, users::LocalUsers},
+    args::Agent,
+};
+use roundelay::{Guest, GuestTls, host::net::TcpListener};
 use roundelay_program::{Usage, log::TARGET, output::Output};
 use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::{self, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 use tokio::{
@@ -44,7 +48,7 @@ impl Entrance {
                         --group-key FILE with a key from `roundelay key generate`, and do not use --insecure";
             return Err(Usage(text.into()));
         }
-        Ok(())
+        LocalUsers::of_agent(args).map(drop)
     }
 
     /// Starts the server, and opens the socket if there is one.
@@ -57,9 +61,13 @@ impl Entrance {
         let path =
             args.socket.as_ref().map(|path| path::absolute(path).unwrap_or_else(|_| path.clone()));
 
-        let only_socket = if args.socket_only { path.clone() } else { None };
-        let admission = Admission::new(&args.security, only_socket);
-        let (guests, callers) = mpsc::channel(GUESTS);
+        let access = Access {
+            users: LocalUsers::of_agent(args)?,
+            only_socket: if args.socket_only { path.clone() } else { None },
+            has_public_metrics: args.public_metrics,
+        };
+        let admission = Admission::new(&args.security, access);
+        let (guests, callers) = mpsc::channel(admission.capacity.spare);
         let server = Server::start(admission, callers, listener);
         let socket = path.zip(file);
         Ok(Self { server, guests, socket, is_socket_only: args.socket_only, local: None })
@@ -93,6 +101,9 @@ impl Entrance {
         output.note(format!("local commands connect to {}", addresses.join(" or "))).await;
         if let Some(local) = local {
             output.note(format!("dashboard: http://{local}/")).await;
+            if let Some(limitation) = self.server.admission.access.users.limitation() {
+                output.note(limitation).await;
+            }
         }
     }
 }
@@ -133,7 +144,12 @@ async fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>)
 
 /// Like [`forward_connections`], at the port of a node that does not run yet. It closes the connections of other nodes,
 /// because they would take an answer in HTTP for a wrong key or a wrong program.
-pub(crate) async fn forward_http(listener: TcpListener, guests: mpsc::Sender<Guest>) {
+pub(crate) async fn forward_http(
+    listener: TcpListener,
+    guests: mpsc::Sender<Guest>,
+    tls: Option<GuestTls>,
+) {
+    let tls = Arc::new(tls);
     while let Ok(room) = guests.clone().reserve_owned().await {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
@@ -143,12 +159,19 @@ pub(crate) async fn forward_http(listener: TcpListener, guests: mpsc::Sender<Gue
             }
         };
 
+        let tls = Arc::clone(&tls);
         tokio::spawn(async move {
             let mut first = [0];
             let is_silent = timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await.is_err();
+
             // All methods of HTTP begin with a capital letter.
             if is_silent || first[0].is_ascii_uppercase() {
                 room.send(stream.into());
+            } else if first[0] == GuestTls::FIRST_BYTE
+                && let Some(tls) = &*tls
+                && let Ok(Some(guest)) = timeout(FIRST_BYTE_TIMEOUT, tls.accept(stream)).await
+            {
+                room.send(guest);
             }
         });
     }

@@ -15,7 +15,8 @@ use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
 use roundelay_agent_core::readiness::Reaction;
 use roundelay_client::api::{
-    ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, protocol, refused, v1::agent_server::AgentServer,
+    ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, protocol, refused, unavailable,
+    v1::agent_server::AgentServer,
 };
 use std::{
     convert::Infallible,
@@ -79,15 +80,19 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
 impl ConnectionRouter {
     async fn answer_page(mut self, mut request: Request<Body>) -> Response<Body> {
         let mut pages = self.wait_for(Stage::pages).await;
-        request.extensions_mut().insert(self.origin);
+        request.extensions_mut().insert(self.origin.clone());
         let Ok(answer) = pages.call(request).await;
         answer.map(Body::new)
     }
 
     async fn answer_call(mut self, mut request: Request<Body>) -> Response<Body> {
         if self.origin.caller < Caller::Member {
-            let refusal = self.admission.refusal(self.origin);
+            let refusal = self.admission.refusal(&self.origin);
             return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
+        }
+
+        if let Some(reason) = &self.origin.surplus {
+            return unavailable(reason).into_http();
         }
 
         if let Err(refusal) = protocol::accept_call(&mut request) {

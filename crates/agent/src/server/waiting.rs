@@ -4,10 +4,10 @@
 
 use crate::{
     health::{self, Facts},
-    http::{metrics, protected},
+    http::{introduction, metrics, protected},
     status::examine,
 };
-use axum::{Router, body::to_bytes, http::StatusCode, routing::get};
+use axum::{Json, Router, body::to_bytes, http::StatusCode, routing::get};
 use bytes::Bytes;
 use http::{Request, Response};
 use prost::Message;
@@ -15,6 +15,7 @@ use roundelay::{Credentials, Name, host::thread::spawn_blocking};
 use roundelay_client::{
     api::{Codec, Reply, invalid, unavailable, v1},
     boot,
+    web::INTRODUCTION_PATH,
 };
 use roundelay_program::Shutdown;
 use std::{
@@ -55,14 +56,16 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// The probes and metrics. Other agents read the name of this one from the metrics.
+    /// The probes, the metrics, and the introduction to other agents.
     pub(crate) fn pages(&self) -> Router {
-        let introduction = metrics::introduction(&self.name, self.knows_group);
+        let introduction = introduction::before_start(&self.name, self.knows_group);
+        let metrics = metrics::before_start(&self.name, self.knows_group);
         let not_ready = (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", self.explanation()));
 
         let pages = Router::new()
             .route("/livez", get(async || "alive\n"))
-            .route("/metrics", get(async move |headers| metrics::page(&headers, introduction)))
+            .route("/metrics", get(async move |headers| metrics::page(&headers, metrics)))
+            .route(INTRODUCTION_PATH, get(async move || Json(introduction)))
             .fallback(async move || not_ready);
         protected(pages)
     }

@@ -2,13 +2,12 @@
 //! cannot pass waits, as if a network lost every packet, and no connection is closed.
 
 use anyhow::Context;
+use roundelay::host;
+use roundelay_agent::LocalUsers;
 use std::collections::BTreeSet;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split},
+    net::{TcpListener, TcpStream},
     sync::watch,
     task::JoinSet,
 };
@@ -76,27 +75,34 @@ impl Gate {
 
 /// Forwards connections until the network is dropped.
 async fn relay(listener: TcpListener, target: String, gate: Gate) {
+    let users = LocalUsers::default();
     let mut connections = JoinSet::new();
     while let Ok((caller, _)) = listener.accept().await {
-        connections.spawn(serve(caller, target.clone(), gate.clone()));
+        connections.spawn(serve(caller, users.clone(), target.clone(), gate.clone()));
         while connections.try_join_next().is_some() {}
     }
 }
 
-async fn serve(caller: TcpStream, target: String, mut gate: Gate) {
+async fn serve(caller: TcpStream, users: LocalUsers, target: String, mut gate: Gate) {
+    // The agent behind the relay sees only the user of the demo.
+    let caller = host::net::TcpStream::Real(caller);
+    if users.check_client(&caller).await.is_err() {
+        return;
+    }
+
     gate.pass().await;
     let Ok(target) = TcpStream::connect(target).await else { return };
-    for end in [&caller, &target] {
-        // Waiting for more data would only add a delay.
-        let _ = end.set_nodelay(true);
-    }
-    let from = caller.into_split();
+    // Waiting for more data would only add a delay.
+    let _ = caller.set_nodelay(true);
+    let _ = target.set_nodelay(true);
+
+    let from = split(caller);
     let to = target.into_split();
     tokio::join!(copy(from.0, to.1, gate.clone()), copy(to.0, from.1, gate));
 }
 
 /// Copies data until the end of the stream, and forwards the end.
-async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut gate: Gate) {
+async fn copy(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, mut gate: Gate) {
     let mut chunk = vec![0; CHUNK_BYTES];
     while let Ok(length @ 1..) = from.read(&mut chunk).await {
         gate.pass().await;

@@ -118,9 +118,15 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let group = plan.group.as_ref().map(|group| &group.options);
     let admission =
         Admission::new(group, Arc::clone(&shared.strays), Arc::clone(&shared.mismatches));
-    let profile = options.profile.clone();
-    let me =
-        Identity { name: plan.name.clone(), instance, listen: advertised, admission, tls, profile };
+    let me = Identity {
+        name: plan.name.clone(),
+        instance,
+        listen: advertised,
+        admission,
+        tls,
+        profile: options.profile.clone(),
+        local_peers: options.local_peers.clone(),
+    };
     let (links, link_events, sockets) = sockets::connect(&plan, me, listener, &shared);
 
     let machine = Machine::new(config, seed, recording);

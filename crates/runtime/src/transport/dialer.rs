@@ -288,7 +288,15 @@ impl Connector {
     }
 
     async fn secure(&self, io: GracefulStream) -> Result<Channel, DialError> {
-        let Some(tls) = &self.me.tls else { return Ok(io.into()) };
+        let Some(tls) = &self.me.tls else {
+            return match self.me.check_local_callee(io.socket()).await {
+                Ok(()) => Ok(io.into()),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    Err(DialError::Broken(io::ErrorKind::UnexpectedEof))
+                }
+                Err(error) => Err(DialError::Rejected(error.to_string())),
+            };
+        };
 
         let secured = patience::timeout(HANDSHAKE_TIMEOUT, handshake::dial(tls, io)).await;
         Ok(secured.ok_or(DialError::Timeout)??)

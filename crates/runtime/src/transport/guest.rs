@@ -33,6 +33,11 @@ impl Guest {
         self.stream.local_addr()
     }
 
+    #[doc(hidden)]
+    pub fn socket(&self) -> &TcpStream {
+        &self.stream
+    }
+
     /// Returns whether the client has to prove with a certificate that it is trusted. Otherwise it may be
     /// anybody who can reach the port.
     pub fn is_trusted(&self) -> bool {

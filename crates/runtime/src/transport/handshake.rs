@@ -91,6 +91,12 @@ pub(super) async fn answer(
     Ok(CallerKind::Peer(Channel::secured(secured)))
 }
 
+/// Reads the beginning of a handshake, unless the caller is a peer.
+pub(super) async fn hello_of_guest(io: GracefulStream) -> Option<Unanswered> {
+    let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await.ok()?;
+    (!is_peer(&hello)).then_some(hello)
+}
+
 /// Returns whether a caller asks for the protocol between peers.
 fn is_peer(hello: &Unanswered) -> bool {
     hello

@@ -19,9 +19,11 @@ use crate::{
     wire::{self, Hello, PROTOCOL, Welcome, v1},
 };
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use prost::Message as _;
 use std::{
     collections::VecDeque,
+    io,
     net::{IpAddr, SocketAddr},
     sync::Arc,
     time::Duration,
@@ -29,6 +31,7 @@ use std::{
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    task::yield_now,
     time::sleep,
 };
 
@@ -80,7 +83,9 @@ impl Listener {
                 }
             };
 
-            if permits.available_permits() == 0 {
+            // Clients that wait for the application return their permits soon.
+            let has_queue = self.guests.as_ref().is_some_and(|guests| guests.capacity() == 0);
+            if permits.available_permits() == 0 && !has_queue {
                 silent.evict_oldest(&self.refusals);
             }
             let permit = tokio::select! {
@@ -186,10 +191,15 @@ impl Caller<'_> {
         let peeked = tokio::select! {
             biased;
             peeked = io.socket().peek(&mut first) => peeked,
-            // There is no unread data, so closing the socket does not cause a reset.
             Ok(()) = eviction => {
-                drop(io.into_stream());
-                return;
+                // In a burst, the runtime may not have looked at this socket yet.
+                yield_now().await;
+                let Some(peeked) = io.socket().peek(&mut first).now_or_never() else {
+                    // There is no unread data, so closing the socket does not cause a reset.
+                    drop(io.into_stream());
+                    return;
+                };
+                peeked
             }
         };
         // After an error or the end of the stream, the caller is gone.
@@ -200,11 +210,22 @@ impl Caller<'_> {
             (handshake::FIRST_BYTE, Some(tls)) => self.secure(tls, io, has_guests).await,
             (handshake::FIRST_BYTE, None) => self.refuse(io.into(), NO_KEY_HERE),
             (first, _) if first != PREFACE[0] && has_guests => {
-                self.pass_guest(io.into_stream().into()).await;
+                self.pass_guest(|| io.into_stream().into()).await;
             }
             // A node with credentials accepts no plain text.
             (_, Some(_)) => self.refuse(io.into(), NO_KEY_THERE),
-            (_, None) => self.welcome(io.into()).await,
+            (_, None) => self.welcome_without_key(io).await,
+        }
+    }
+
+    async fn welcome_without_key(&self, io: GracefulStream) {
+        match self.me.check_local_caller(io.socket()).await {
+            Ok(()) => self.welcome(io.into()).await,
+            // A caller that has hung up is not worth a line in the log.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                io.end_with(refused(error.to_string()));
+            }
+            Err(error) => self.refuse(io.into(), &error.to_string()),
         }
     }
 
@@ -213,7 +234,7 @@ impl Caller<'_> {
         let io = match handshake::answer(tls, io, has_guests).await {
             Ok(CallerKind::Peer(io)) => io,
             Ok(CallerKind::Guest(handshake)) => {
-                self.pass_guest(Guest::with_tls(*handshake, tls)).await;
+                self.pass_guest(|| Guest::with_tls(*handshake, tls)).await;
                 return;
             }
             Err(HandshakeError::Gone(_)) => return,
@@ -226,10 +247,13 @@ impl Caller<'_> {
         self.welcome(io).await;
     }
 
-    async fn pass_guest(&self, guest: Guest) {
-        if let Some(guests) = &self.listener.guests {
-            // The send fails if the application no longer serves clients.
-            let _ = guests.send(guest).await;
+    /// A client keeps its permit until the application has room, so that a burst cannot use up the file descriptors.
+    async fn pass_guest(&self, into_guest: impl FnOnce() -> Guest) {
+        // There is never room if the application no longer serves clients.
+        if let Some(guests) = &self.listener.guests
+            && let Ok(room) = guests.reserve().await
+        {
+            room.send(into_guest());
         }
     }
 

@@ -4,7 +4,7 @@
 //! addresses: exactly as many as they expect. Only founders need names, and only those of each
 //! other. An agent that has to wait also asks a few others whether a group exists already.
 
-use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, address_of, ask};
+use super::{ANSWER_TIMEOUT, DnsBootstrap, Found, address_of, ask, first_refusal};
 use crate::{
     group::status_at,
     lifecycle::{
@@ -31,7 +31,7 @@ pub(super) struct Survey<'a> {
     advertised: Vec<SocketAddr>,
     /// The own address in the last answer. With a wildcard address, a search for it opens a socket per address.
     own: Option<SocketAddr>,
-    credentials: Option<Credentials>,
+    pub(super) credentials: Option<Credentials>,
     /// The position of the next agent to ask, modulo their number.
     turn: usize,
 }
@@ -70,7 +70,7 @@ impl<'a> Survey<'a> {
         if !group_exists && !only_joins {
             let position = complete?;
             let others = addresses[..FOUNDERS].iter().filter(|address| !self.is_own(**address));
-            founders = ask_founders(others.copied().collect()).await?;
+            founders = ask_founders(others.copied().collect(), self.credentials.as_ref()).await?;
             founders.insert(position, self.agent.clone());
         }
         Ok(Found { group_exists, machines: Machines::Fleet { fleet, founders }, own_address })
@@ -139,7 +139,6 @@ impl<'a> Survey<'a> {
         answers.iter().flatten().any(|status| status.view > 0 || status.group != 0)
     }
 
-    /// Only the node of an agent answers this call, and not an agent that still waits.
     async fn status_of(&self, address: SocketAddr) -> Option<v1::StatusResponse> {
         let credentials = self.credentials.clone();
         let target = MemberTarget { address: address.to_string(), credentials };
@@ -147,22 +146,26 @@ impl<'a> Survey<'a> {
     }
 }
 
-async fn ask_founders(addresses: Vec<SocketAddr>) -> Result<Vec<Peer>, String> {
-    let answers = join_all(addresses.iter().copied().map(ask)).await;
+async fn ask_founders(
+    addresses: Vec<SocketAddr>,
+    credentials: Option<&Credentials>,
+) -> Result<Vec<Peer>, String> {
+    let answers = join_all(addresses.iter().map(|it| ask(*it, credentials))).await;
+    let refusal = first_refusal(&answers);
 
     let mut founders = Vec::new();
     let mut silent = Vec::new();
     for (socket, answer) in addresses.into_iter().zip(answers) {
         match answer {
-            Some(answer) => founders.push(answer.peer),
-            None => silent.push(socket.to_string()),
+            Ok(answer) => founders.push(answer.peer),
+            Err(_) => silent.push(socket.to_string()),
         }
     }
 
     if silent.is_empty() {
         return Ok(founders);
     }
-    Err(format!("waiting for the agents at {}", silent.join(", ")))
+    Err(format!("waiting for the agents at {}{refusal}", silent.join(", ")))
 }
 
 /// Keeps one address per machine, if DNS lists both IPv4 and IPv6.

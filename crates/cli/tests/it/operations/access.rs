@@ -1,5 +1,9 @@
 //! Access to an agent at its local address, its network address and its socket.
 
+mod metrics;
+mod surplus;
+mod users;
+
 use crate::harness::{
     Ended, Group, PROGRAM, assert_contains, json_lines, unprivileged, wait_until, web,
 };

@@ -1,4 +1,4 @@
-//! `SECURITY.md` lists exactly the calls that a local user without the key can make.
+//! `SECURITY.md` lists exactly the calls that a served local user can make without the key.
 
 use crate::harness::{Group, calls::probe};
 use tonic::Code;

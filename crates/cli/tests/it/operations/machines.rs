@@ -70,7 +70,7 @@ fn remote_access_requires_the_key() {
     if !is_available("Python with grpcio", "python3 -c import grpc") {
         return;
     }
-    let mut agent = member(&machines, 1, KEY);
+    let mut agent = member(&machines, 1, &format!("{KEY} --public-metrics"));
     let python = |script: &str| machines.shell(2, &format!("python3 -c '{script}'")).line();
     for (path, status) in [("/livez", "200"), ("/", "403"), ("/api/members", "403")] {
         let get = format!(

@@ -1,0 +1,38 @@
+//! The page by which agents identify each other.
+
+use crate::status::StatusSource;
+use roundelay::{Name, PeerState, host::clock::wall_time};
+use roundelay_client::web::Introduction;
+
+/// Introduces an agent whose node does not run yet.
+pub(crate) fn before_start(name: &Name, knows_group: bool) -> Introduction {
+    Introduction {
+        name: name.to_string(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        view: 0,
+        stored: (!knows_group).then_some(0),
+        quorum: false,
+        observes: false,
+        connected: Vec::new(),
+        time: wall_time(),
+        drains: false,
+    }
+}
+
+pub(super) async fn of_running(source: &StatusSource) -> Introduction {
+    let node = &source.node;
+    let stored = node.last_view().await.map_or(0, |last| last.stored);
+    let status = node.status().await;
+
+    let (view, quorum) = source.view(&status);
+    let connected = status.peers.iter().filter(|(_, state)| *state == PeerState::Up);
+    Introduction {
+        view,
+        stored: Some(stored),
+        quorum,
+        observes: node.observes(),
+        connected: connected.map(|(peer, _)| node.name_of(*peer)).collect(),
+        drains: source.drain.is_active(),
+        ..before_start(node.name(), true)
+    }
+}
