@@ -24,7 +24,7 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(300);
 
 /// Serves `pages` over HTTP/1.1 forever. A connection lasts for at most `lifetime`. While there are
-/// too many connections, new ones are closed. The local users of an agent are served, and others are told why not.
+/// too many connections, new ones are closed. It refuses the same local users as an agent.
 pub(crate) async fn serve(listener: TcpListener, pages: Router, lifetime: Duration) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let users = LocalUsers::default();

@@ -137,14 +137,9 @@ impl<'a> Causes<'a> {
 
     /// Names the agents with another protocol, and their versions.
     fn protocols(&self) -> Option<Description> {
-        let Evidence { status, mismatches, probes, .. } = self.evidence;
+        let Evidence { status, mismatches, .. } = self.evidence;
         let describe = |other: &Mismatch| {
-            let name = other.name().as_str();
-            // The handshake does not tell the releases of 0.1 apart.
-            let probe = probes.get(name).and_then(|probe| probe.as_ref().ok());
-            let probed =
-                probe.map(|it| it.version.as_str()).filter(|it| it.starts_with(other.version()));
-            format!("{name} {} (protocol {})", probed.unwrap_or(other.version()), other.protocol())
+            format!("{} {} (protocol {})", other.name(), other.version(), other.protocol())
         };
         let others: Vec<String> = mismatches.iter().map(describe).collect();
 

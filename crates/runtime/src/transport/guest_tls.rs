@@ -21,6 +21,7 @@ impl GuestTls {
     /// The first byte that a caller with TLS sends.
     pub const FIRST_BYTE: u8 = handshake::FIRST_BYTE;
 
+    /// Reads the credentials for the node with this name.
     pub fn open(credentials: Credentials, name: Name) -> Result<Self, CredentialsError> {
         let tls = Arc::new(Tls::open(credentials, name)?);
         let (reloading, closing) = watch::channel(());

@@ -133,9 +133,11 @@ fn socket_only_agent_treats_local_processes_as_strangers() {
     }
     group.run(0, "status --group-key missing.key").reports(2, &remedy);
     assert_eq!(publish_over_http(&group.address(0)), "HTTP/1.1 403");
-    for (path, status) in [("/", 403), ("/api/feed", 403), ("/api/group", 403), ("/readyz", 200)] {
+    for (path, status) in [("/", 403), ("/api/feed", 403), ("/api/group", 403), ("/livez", 200)] {
         assert_eq!(web::get(group.ports[0], path).status, status, "{path}");
     }
+    wait_until("readiness", || web::get(group.ports[0], "/readyz").status == 200);
+    assert_eq!(web::get(group.ports[0], "/metrics").status, 200);
     let mut keyless =
         group.dir.start(&group.agent_line(1, &format!("--join {}", group.address(0))));
     keyless.wait_text("the caller uses no key");

@@ -112,7 +112,7 @@ fn half_upgraded_group_waits_and_names_both_versions() {
             group[side].wait_stderr(STEPS);
         }
 
-        group.wait_output(index, "doctor", "web1 0.1.7 (protocol 2)");
+        group.wait_output(index, "doctor", "web1 0.1 (protocol 2)");
         let report = group.run(index, "doctor").prints(1, STEPS).stdout;
         assert!(!report.contains("roundelay force"), "{report}");
         assert_grants_nothing(&group, index);

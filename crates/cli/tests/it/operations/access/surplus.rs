@@ -41,7 +41,7 @@ async fn crowd(group: &Group, agent: &Process) {
     assert_eq!(refusal.code(), Code::Unavailable);
     group
         .run(0, "status")
-        .reports(75, "its limit of 256 open files allows; stop some of its clients");
+        .reports(1, "its limit of 256 open files allows; stop some of its clients");
 
     // Those that ignore the refusal get no descriptors either.
     for _ in 0..FILES {

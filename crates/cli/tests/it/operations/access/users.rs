@@ -2,7 +2,9 @@
 
 use super::{KEY, with_key};
 use crate::{
-    harness::{Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available, web},
+    harness::{
+        Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available, wait_until, web,
+    },
     lecture::serve_by_program,
 };
 
@@ -34,7 +36,11 @@ fn run_as(group: &Group, id: u32, line: &str) -> Ended {
 /// Returns the body of a page, followed by the status code.
 fn fetch_as(dir: &Dir, id: u32, port: u16, path: &str) -> String {
     let curl = "curl --silent --noproxy * --max-time 30 --write-out %{http_code}";
-    start_as(dir, id, &format!("{curl} http://127.0.0.1:{port}{path}")).pipe("").stdout
+    start_as(dir, id, &format!("{curl} http://127.0.0.1:{port}{path}"))
+        .pipe("")
+        .stdout
+        .trim_end()
+        .into()
 }
 
 fn agent_as(group: &Group, id: u32, index: usize, flags: &str) -> Process {
@@ -60,8 +66,8 @@ fn other_user_gets_only_the_health_checks() {
     for path in ["/", "/api/feed", "/api/picture", "/api/send", "/api/introduction", "/metrics"] {
         assert_contains(&fetch(path), &format!("{REMEDY}\n403"));
     }
-    group.wait_ok(0, "lock a -- true");
-    assert_eq!([fetch("/livez"), fetch("/readyz")], ["alive\n200", "ready\n200"]);
+    assert_eq!(fetch("/livez"), "alive\n200");
+    wait_until("readiness", || fetch("/readyz") == "ready\n200");
 
     run_as(&group, STRANGER, &format!("get password {KEY}")).prints(0, "secret");
     group.stop();
