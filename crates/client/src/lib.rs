@@ -78,6 +78,8 @@ pub mod presence;
 #[doc(hidden)]
 pub mod series;
 #[doc(hidden)]
+pub mod socket_owner;
+#[doc(hidden)]
 pub mod state_dir;
 #[doc(hidden)]
 pub mod streams;

@@ -191,7 +191,8 @@ impl Inquiry {
         }
 
         let known = node.members().await.into_iter().find(|it| it.name.as_str() == witness);
-        match probe(witness, &known.map(|it| it.address).unwrap_or_default()).await {
+        let address = known.map(|it| it.address).unwrap_or_default();
+        match probe(witness, &address, node.credentials()).await {
             Ok(answer) if answer.stored > Some(self.last.view) => Err(format!(
                 "the witness {witness} has gone on without this agent, and has newer data. Repair the link to it, or run \
                  `roundelay doctor` there"
@@ -241,7 +242,7 @@ impl Inquiry {
     async fn ask_all(&mut self, node: &Node, agents: Vec<Member>) {
         let asking = agents.into_iter().map(|Member { name, address, .. }| async move {
             let (probed, answer) = tokio::join!(
-                timeout(ANSWER_TIMEOUT, probe(name.as_str(), &address)),
+                timeout(ANSWER_TIMEOUT, probe(name.as_str(), &address, node.credentials())),
                 timeout(ANSWER_TIMEOUT, ask(&name, MemberTarget::new(node, address.clone()))),
             );
             (name, probed.ok(), answer.ok().flatten())
@@ -257,7 +258,7 @@ impl Inquiry {
         }
     }
 
-    /// An agent states the age of its data even without a key, and before its node runs.
+    /// An agent states the age of its data even before its node runs.
     fn add_unasked(&mut self, name: Name, probe: Option<&Probe>) {
         let probe = probe.filter(|it| !it.has_other_majority(self.last.view));
         if let Some(&Probe { stored: Some(stored), in_group: false, .. }) = probe {
@@ -369,7 +370,9 @@ pub(crate) async fn force(
 /// Fails if one of these members may be alive. The core knows only of those that have a link.
 async fn check_dead(node: &Node, addresses: &BTreeMap<String, String>) -> Result<(), Status> {
     let last = last_view(node).await;
-    let probes = join_all(addresses.iter().map(|(name, address)| probe(name, address))).await;
+    let probes =
+        join_all(addresses.iter().map(|(name, address)| probe(name, address, node.credentials())))
+            .await;
 
     for ((name, address), probe) in addresses.iter().zip(probes) {
         let text = match Fate::of(&probe, node.name().as_str(), last.view) {
@@ -432,7 +435,7 @@ async fn force_here(
 async fn is_gone(node: &Node, name: &Name, addresses: &BTreeMap<String, String>) -> bool {
     let Some(address) = addresses.get(name.as_str()) else { return false };
 
-    let probed = probe(name.as_str(), address).await;
+    let probed = probe(name.as_str(), address, node.credentials()).await;
     Fate::of(&probed, node.name().as_str(), last_view(node).await.view) == Fate::Gone
 }
 

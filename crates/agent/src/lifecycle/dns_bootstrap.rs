@@ -25,7 +25,7 @@ use crate::{
 };
 use futures_util::future::join_all;
 use roundelay::{
-    Name,
+    Credentials, GuestTls, Name,
     core::view::MEMBERS_MAX,
     host::net::{Port, find_own_host},
     saved_addresses,
@@ -120,13 +120,14 @@ impl DnsBootstrap {
             Some(address) => resolve(slice::from_ref(address)).await.0,
             None => Vec::new(),
         };
+        let tls = credentials.clone().map(|it| GuestTls::open(it, own.name.clone())).transpose()?;
         let survey = Survey::new(self, own, listen, advertised, credentials);
 
         let listener = port.listener()?;
         Ok(tokio::select! {
             found = self.wait(own, survey, context, &reason) => Some(found),
             Some(found) = self.without_dns(args, listen.port()) => Some(found),
-            () = forward_http(listener, entrance.guests.clone()) => None,
+            () = forward_http(listener, entrance.guests.clone(), tls) => None,
             () = context.shutdown.requested() => None,
             () = systemd::watchdog(async || Ok(())) => None,
         })
@@ -208,12 +209,14 @@ impl DnsBootstrap {
         addresses: Vec<SocketAddr>,
         survey: &Survey<'_>,
     ) -> Result<Found, String> {
-        let answers = join_all(addresses.iter().copied().map(ask)).await;
+        let answers =
+            join_all(addresses.iter().map(|it| ask(*it, survey.credentials.as_ref()))).await;
+        let refusal = first_refusal(&answers);
         let answers: Vec<Answer> = answers.into_iter().flatten().collect();
 
         let mut silent = survey.other_machines(addresses);
         silent.retain(|socket| answers.iter().all(|it| it.peer.address != address_of(*socket)));
-        self.conclude(own, answers, &silent)
+        self.conclude(own, answers, &silent).map_err(|reason| reason + &refusal)
     }
 
     /// Turns the answers into the list of machines. Fails with the reason why the agent has to wait.
@@ -316,11 +319,27 @@ pub(super) async fn listen(address: &Address) -> Result<Port, Usage> {
     port.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
 }
 
-/// Asks the agent at this address for its name.
-async fn ask(socket: SocketAddr) -> Option<Answer> {
-    let agent = timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
-    let peer = Peer { name: Name::new(&agent.name).ok()?, address: address_of(socket) };
-    Some(Answer { peer, is_in_group: agent.view > 0 })
+/// Asks the agent at this address for its name. Fails with the reason if it refuses this agent.
+async fn ask(
+    socket: SocketAddr,
+    credentials: Option<&Credentials>,
+) -> Result<Answer, Option<String>> {
+    let address = socket.to_string();
+    let asked = timeout(ANSWER_TIMEOUT, web::introduction(&address, credentials)).await;
+    let agent = asked.map_err(|_| None)?.map_err(|error| {
+        let is_refusal =
+            matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData);
+        (is_refusal || web::is_distrust(&error)).then(|| format!("; {address}: {error}"))
+    })?;
+
+    let peer =
+        Peer { name: Name::new(&agent.name).map_err(|_| None)?, address: address_of(socket) };
+    Ok(Answer { peer, is_in_group: agent.view > 0 })
+}
+
+/// Returns the text to append to the reason for a wait, which is empty unless an agent refuses this one.
+fn first_refusal(answers: &[Result<Answer, Option<String>>]) -> String {
+    answers.iter().find_map(|answer| answer.as_ref().err()?.clone()).unwrap_or_default()
 }
 
 fn address_of(socket: SocketAddr) -> Address {

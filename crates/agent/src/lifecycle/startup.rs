@@ -8,6 +8,7 @@ use super::{
     rejoin,
 };
 use crate::{
+    admission::{capacity::Capacity, users::LocalUsers},
     args::{Agent, is_file},
     join_list::JoinList,
     messages::rumor_log,
@@ -24,7 +25,7 @@ use roundelay_program::{
     files::{Peer, Peers},
     node::{Context, check_launch, launch, listen_address, with_data_dir, with_record},
 };
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
 
 /// An observer asks only this many machines for their group (V13), because all observers do so at the start of a fleet.
@@ -88,12 +89,13 @@ impl Startup {
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         let listener = self.listing.listener.take();
         let listen = self.choose_listen_address(args).await?.to_string();
+        let users = Arc::new(LocalUsers::of_agent(args)?);
 
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.port(listener);
             }
-            self.configure(args, builder).guests(guests)
+            self.configure(args, builder).guests(guests).local_peers(users)
         };
         launch(self.routes(), self.name().as_str(), Some(&listen), &args.security, configure).await
     }
@@ -136,7 +138,11 @@ impl Startup {
         }
 
         // Other agents can fetch a message for as long as the clients of this one can read it.
-        let limits = Limits { retention_age: rumor_log::AGE_MAX, ..Limits::default() };
+        let limits = Limits {
+            retention_age: rumor_log::AGE_MAX,
+            connections_max: Capacity::of_process().links,
+            ..Limits::default()
+        };
         let builder = builder.limits(limits).check_join(self.listing.joins.clone());
         let builder = builder.gossip(Gossip::join(self.contacts()));
         with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
