@@ -3,7 +3,7 @@
     with roundelay.lock("nightly") as lock:
         back_up(lock.fence)
 
-Every function takes the address of the agent as `agent`. The default is $ROUNDELAY_AGENT, or 127.0.0.1:7464.
+Every function takes the address of the agent as `agent`. By default, it finds the agent as commands do.
 `roundelay.aio` has the same functions for asyncio.
 """
 

@@ -18,10 +18,12 @@ from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
+from . import _settings
 from ._arguments import check_texts
 from ._errors import Error, JobWithheld, LockBusy, NoAgent, NotSent, OutcomeUnknown, Refused, Unavailable
-from ._io.call import Call, CallError, Code, WrongProtocol
+from ._io.call import Call, CallError, Code, WrongAgent
 from ._io.connection import Connection
+from ._io.trust import DefaultAddress
 
 #: A message of client.proto.
 Proto: TypeAlias = Any
@@ -29,6 +31,7 @@ Proto: TypeAlias = Any
 Address: TypeAlias = str | os.PathLike[str]
 
 DEFAULT_PORT = 7464
+DEFAULT_ADDRESS = DefaultAddress(f"127.0.0.1:{DEFAULT_PORT}")
 
 _pool = DescriptorPool()
 for _file in FileDescriptorSet.FromString(files("roundelay").joinpath("client.binpb").read_bytes()).file:
@@ -41,26 +44,33 @@ class Unanswered(OutcomeUnknown):
 
 
 class Mismatch(Refused):
-    """The agent has another protocol. It cannot tell what has become of an earlier attempt."""
+    """The agent has another protocol or owner. It cannot tell what has become of an earlier attempt."""
 
 
 def address_of(agent: Address | None) -> str:
     """Returns `host:port`, or the absolute path of a socket."""
-    address = agent or os.environ.get("ROUNDELAY_AGENT") or "127.0.0.1"
+    if agent:
+        return _parse(agent, "")
+
+    named = _settings.agent()
+    return _parse(*named) if named else DEFAULT_ADDRESS
+
+
+def _parse(address: Address, directory: str) -> str:
     if not isinstance(address, str | os.PathLike):
         raise TypeError(f'agent must be "HOST:PORT" or a path, not {type(address).__name__}')
     check_texts(agent=os.fspath(address))
 
     if not isinstance(address, str):
-        return str(Path(address).absolute())
+        return str(Path(directory, address).absolute())
     # `unix:7464` is a host with a port.
     if marked := re.fullmatch(r"unix:(?!\d+$)(?://)?(.*)", address):
-        return address_of(Path(marked[1]))
+        return _parse(Path(marked[1]), directory)
     # An agent prints its address in this form.
     if url := re.fullmatch(r"http://([^/]+:\d+)/?", address):
         return url[1]
     if "://" not in address and ("/" in address or address.endswith(".sock")):
-        return address_of(Path(address))
+        return _parse(Path(address), directory)
 
     if address.count(":") > 1 and not address.startswith("["):
         address = f"[{address}]"
@@ -111,7 +121,7 @@ def is_refusal(failed: CallError) -> bool:
 def explain(failed: CallError, address: str) -> Error:
     outcome = _outcome(failed)
     is_late = failed.code == Code.DEADLINE_EXCEEDED
-    if isinstance(failed, WrongProtocol):
+    if isinstance(failed, WrongAgent):
         return Mismatch(failed.details)
     if outcome == "refused" and failed.code == Code.UNAVAILABLE:
         return Unavailable(failed.details)

@@ -1,6 +1,6 @@
 """Makes gRPC calls without getting in the way of the application.
 
-    runners -> loop -> connection -> call, http2, protocol, sockets
+    runners -> loop -> connection -> call, http2, protocol, sockets, trust
 
 The logic of the client consists of generators, which yield whenever they wait (`steps`). A `loop` runs them,
 and owns their connections. Three rules keep the client from hanging its program:

@@ -61,8 +61,8 @@ class CallError(Exception):
     is_turned_away: bool = False
 
 
-class WrongProtocol(CallError):
-    """The agent has another protocol, so it has refused the call."""
+class WrongAgent(CallError):
+    """The agent has another protocol or belongs to another user, so the call has had no effect."""
 
     def __init__(self, details: str) -> None:
         super().__init__(Code.FAILED_PRECONDITION, details, {"roundelay-outcome": "refused"})

@@ -9,8 +9,8 @@ from h2 import events
 from h2.errors import ErrorCodes
 from h2.exceptions import ProtocolError, StreamClosedError
 
-from . import sockets
-from .call import Call, CallError, Code, WrongProtocol, error_in
+from . import sockets, trust
+from .call import Call, CallError, Code, WrongAgent, error_in
 from .http2 import Http2, muted
 from .protocol import mismatch_in
 
@@ -218,7 +218,7 @@ class Connection:
             case events.ResponseReceived() if call:
                 call.on_headers(event.headers)
                 if mismatch := mismatch_in(call.headers or {}):
-                    self.end(call, WrongProtocol(f"cannot use {self.address}: {mismatch}"))
+                    self.end(call, WrongAgent(f"cannot use {self.address}: {mismatch}"))
             case events.TrailersReceived() if call:
                 call.on_headers(event.headers)
             case events.StreamEnded() if call:
@@ -226,10 +226,20 @@ class Connection:
             case events.StreamReset() if call:
                 has_begun = event.error_code != ErrorCodes.REFUSED_STREAM
                 self.end(call, CallError(Code.UNAVAILABLE, "the agent has reset the call", {}, has_begun))
-            case events.RemoteSettingsChanged():
-                self._is_established = True
+            case events.RemoteSettingsChanged() if not self._is_established:
+                self._on_established()
             case events.ConnectionTerminated(last_stream_id=int(last_stream)):
                 self._on_go_away(last_stream)
+
+    def _on_established(self) -> None:
+        """The agent has accepted the connection, so the system knows its user. No call has left yet."""
+        is_default = isinstance(self.address, trust.DefaultAddress)
+        if is_default and self.socket and (objection := trust.objection(self.socket, self.address)):
+            for call in [*self._queued]:
+                self.end(call, WrongAgent(objection))
+            self.close()
+        else:
+            self._is_established = True
 
     def _on_go_away(self, last_stream: int) -> None:
         """The agent still answers the calls up to this stream, and ignores all others."""

@@ -14,6 +14,7 @@ from typing import Any, Generic
 from . import sockets, threads
 from .connection import Connection
 from .steps import BLOCK_MAX, Notifier, Steps, T, Wait, check_process
+from .trust import DefaultAddress
 
 #: The most connections that wait for their next exclusive user.
 SPARE_MAX = 8
@@ -33,6 +34,11 @@ def spawn(steps: Steps[T]) -> "Task[T]":
     task = Task(current(), steps)
     task.wake()
     return task
+
+
+def _key(address: str) -> Hashable:
+    """Keeps calls to the default address from connections to the same named one, which are unchecked."""
+    return address, isinstance(address, DefaultAddress)
 
 
 class Task(Notifier, Generic[T]):
@@ -128,7 +134,7 @@ class Loop:
         self._numbers = itertools.count()
 
         self._connections: list[Connection] = []
-        self._shared: dict[str, Connection] = {}
+        self._shared: dict[Hashable, Connection] = {}
         self._spare: list[Connection] = []
 
     def wake(self) -> None:
@@ -143,14 +149,15 @@ class Loop:
 
     def shared(self, address: str) -> Connection:
         """Returns the connection that all tasks use for their next call."""
-        if address not in self._shared or self._shared[address].is_retired:
-            self._shared[address] = self.take(address)
-        return self._shared[address]
+        key = _key(address)
+        if key not in self._shared or self._shared[key].is_retired:
+            self._shared[key] = self.take(address)
+        return self._shared[key]
 
     def take(self, address: str) -> Connection:
         """Returns a connection for one user, who closes it or gives it back."""
         for connection in reversed(self._spare):
-            if connection.address == address and not connection.is_retired:
+            if _key(connection.address) == _key(address) and not connection.is_retired:
                 self._spare.remove(connection)
                 return connection
 
