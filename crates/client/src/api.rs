@@ -1,6 +1,7 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
 mod blocks;
+pub mod confine;
 pub mod cursor;
 mod errors;
 pub mod grace;

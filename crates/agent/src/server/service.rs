@@ -3,6 +3,7 @@
 mod facts;
 mod membership;
 
+use super::confinement::{Confinement, LockUse};
 use crate::{
     group::{
         GroupState,
@@ -13,7 +14,7 @@ use crate::{
     health::{self, doctor::Doctor},
     locks::{
         breaking,
-        call::{ClosedByAgent, LockCall, LockEvents},
+        call::{ClosedByAgent, LockCall},
         drain::{Drain, Purpose},
         grants::{Grants, Work},
         holds::{MemberHolds, with_validity},
@@ -199,38 +200,55 @@ type Items<T> = BoxStream<'static, Result<T, Status>>;
 #[tonic::async_trait]
 impl v1::agent_server::Agent for Service {
     type DrainStream = Items<v1::Draining>;
-    type LockStream = LockEvents;
+    type LockStream = Items<v1::LockEvent>;
     type SubscribeStream = Items<v1::Rumor>;
     type DeliveriesStream = Items<v1::Delivery>;
     type ListenStream = Items<v1::ListenEvent>;
     type PublishStreamStream = Items<v1::PublishedBatch>;
     type SendStreamStream = Items<v1::SentBatch>;
 
-    async fn lock(&self, request: Request<v1::LockRequest>) -> Reply<LockEvents> {
+    async fn lock(&self, request: Request<v1::LockRequest>) -> Reply<Self::LockStream> {
         if request.get_ref().relayed {
             protocol::require_number(request.metadata().as_ref())?;
         }
 
+        let confinement = Confinement::of(&request);
+        let usage = confinement.admit_lock(&request)?;
+        if usage == LockUse::Announcement {
+            return Ok(Response::new(stream::empty().boxed()));
+        }
+
         let Self { calls, closed_by_agent } = self.clone();
         let (call, events) = LockCall::new(request.into_inner(), &calls.node, closed_by_agent)?;
+        let events = if usage == LockUse::Confining {
+            confinement.watch(call.request.lock.clone(), events).boxed()
+        } else {
+            events.boxed()
+        };
+
         tokio::spawn(async move { calls.sessions.serve(&call).await });
         Ok(Response::new(events))
     }
 
     async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
-        let v1::UnlockRequest { ticket, exit_code } = request.into_inner();
+        let v1::UnlockRequest { ticket, exit_code } = *request.get_ref();
+        Confinement::of(&request).check_ticket(ticket)?;
         self.release_grant(ticket, Work::Ended { exit_code }).await
     }
 
     async fn decline(&self, request: Request<v1::DeclineRequest>) -> Reply<v1::UnlockResponse> {
-        self.release_grant(request.get_ref().ticket, Work::Declined).await
+        let ticket = request.get_ref().ticket;
+        Confinement::of(&request).check_ticket(ticket)?;
+        self.release_grant(ticket, Work::Declined).await
     }
 
     async fn report_stopping(
         &self,
         request: Request<v1::StoppingRequest>,
     ) -> Reply<v1::StoppingResponse> {
-        self.calls.grants.note_stopping(request.get_ref().ticket);
+        let ticket = request.get_ref().ticket;
+        Confinement::of(&request).check_ticket(ticket)?;
+        self.calls.grants.note_stopping(ticket);
         Ok(Response::new(v1::StoppingResponse {}))
     }
 
@@ -417,6 +435,8 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::LeftoverRequest>,
     ) -> Reply<v1::LeftoverResponse> {
+        Confinement::of(&request).check_leftover(request.get_ref())?;
+
         let v1::LeftoverRequest { lock, fence, process } = request.get_ref();
         let lock = lock_name(lock).map_err(invalid)?;
         if self.calls.grants.note_leftover(&lock, *fence, process.parse().map_err(invalid)?) {

@@ -5,7 +5,7 @@ use crate::{args::client::Lock, report::LockReport};
 use roundelay::{calendar::Zone, host::clock::wall_ms, jobs::Request};
 use roundelay_client::{
     api::{jobs::Withheld, v1},
-    connection::{Agent, Misconfigured},
+    connection::Misconfigured,
     locking::{Holder, NotRun},
 };
 use roundelay_program::Usage;
@@ -87,7 +87,7 @@ pub(super) async fn variables(
             }
         } else if was_due && flags.timezone.is_none() {
             // In the zone of this machine, the time may have another date than the scheduled run would get.
-            zone = recorded_zone(&holder.call.agent, job_name(args)).await.unwrap_or(zone);
+            zone = timeout(ZONE_TIMEOUT, recorded_zone(args)).await.ok().flatten().unwrap_or(zone);
         }
     }
 
@@ -97,11 +97,11 @@ pub(super) async fn variables(
     ]
 }
 
-/// Asks for the time zone of a job's schedule.
-async fn recorded_zone(agent: &Agent, name: String) -> Option<Zone> {
-    let mut calls = agent.calls.clone();
-    let asked = calls.jobs(v1::JobsRequest { name, ..Default::default() });
-    let listed = timeout(ZONE_TIMEOUT, asked).await.ok()?.ok()?.into_inner();
+/// Asks for the time zone of a job's schedule. The connection that holds the lock may make no other calls.
+async fn recorded_zone(args: &Lock) -> Option<Zone> {
+    let mut calls = Box::pin(args.target.reach()).await.ok()?.calls;
+    let request = v1::JobsRequest { name: job_name(args), ..Default::default() };
+    let listed = calls.jobs(request).await.ok()?.into_inner();
 
     let job = listed.jobs.first().filter(|job| !job.timezone.is_empty())?;
     Zone::new(&job.timezone).ok()

@@ -196,7 +196,8 @@ async fn acquire(
 
 /// Starts the command in the process group of the front, because only that group can read from the
 /// terminal. The command inherits the connections to the agent. So if no other process survives, the
-/// agent considers the lock held as long as the command runs.
+/// agent considers the lock held as long as the command runs. The agent has confined them to this
+/// lock, so the command gets no other rights through them.
 fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io::Result<Child> {
     for descriptor in held.descriptors() {
         fcntl_setfd(descriptor, FdFlags::empty())?;

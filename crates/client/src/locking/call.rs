@@ -7,8 +7,10 @@ use super::greeting::greet;
 use crate::{
     api::{
         Failure, Reply,
+        confine::Confine,
         v1::{self, lock_event::Kind},
     },
+    calls::{long_call, response},
     connection::{Agent, NoAgent},
     connector::Connector,
     link::{Link, Patience, Policy},
@@ -46,7 +48,7 @@ pub struct LockCall {
     obstacle: Option<String>,
     /// Whether somebody has broken the lock.
     pub is_broken: bool,
-    /// Passes each further connection to the other processes of the work.
+    /// Passes each further connection to the other processes of the work. It can then only resume this lock.
     pub share: Share,
     presence: Presence,
 }
@@ -244,6 +246,9 @@ impl LockCall {
 
     fn connect(&mut self) {
         let connector = self.connector.clone();
+        let announcement =
+            (!connector.is_shared()).then(|| Confine::Now.call(self.request.clone()));
+
         let connecting = async move {
             sleep(RESUME_DELAY).await;
 
@@ -251,7 +256,14 @@ impl LockCall {
             let no_wait = Patience::within(Some(Duration::ZERO));
             let mut link = Link::when_running(connector, no_wait, |_| {}).await?;
             link.repeat(Policy::Prompt, greet).await?;
-            Ok(Agent { waits_until: None, ..link.agent })
+            let agent = Agent { waits_until: None, ..link.agent };
+
+            // The command gets the connection before the grant, so that has to lose its other rights now.
+            if let Some(announcement) = announcement {
+                let answer = long_call(&agent, agent.calls.clone().lock(announcement)).await?;
+                response(&agent, answer)?;
+            }
+            Ok(agent)
         };
         self.state = State::Connecting(connecting.boxed());
     }

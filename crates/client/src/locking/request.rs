@@ -7,6 +7,7 @@ use crate::{
     ErrorKind,
     api::{
         Failure,
+        confine::Confine,
         jobs::{self, Withheld},
         lock_name, random_id,
         v1::{self, lock_event::Kind},
@@ -265,7 +266,14 @@ impl<W: Waiter> Request<W> {
         let failed = |status| self.explain(&agent, &status);
         let mut calls = agent.calls.clone();
         let request = self.next_attempt();
-        let mut events = calls.lock(request.clone()).await.map_err(failed)?.into_inner();
+        // Only a command passes its connection on to other processes.
+        let call = if self.connector.is_shared() {
+            tonic::Request::new(request.clone())
+        } else {
+            Confine::AtGrant.call(request.clone())
+        };
+
+        let mut events = calls.lock(call).await.map_err(failed)?.into_inner();
         let mut granted = None::<v1::Granted>;
         let mut due = None;
         let mut resume = v1::LockRequest { wait_ms: None, ..request };
