@@ -107,7 +107,7 @@ fn observed() -> Setup {
 
 /// Takes the lock `service` at the local agent, as `roundelay lock` does.
 async fn acquire(grace: Duration) -> Holder {
-    let target = Target { address: "127.0.0.1:7464".into(), credentials: None };
+    let target = Target { address: "127.0.0.1:7464".into(), is_default: false, credentials: None };
     let grace_ms = grace.as_millis() as u64;
     let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
 

@@ -16,17 +16,17 @@ pub(crate) mod write;
 use crate::{
     AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
     LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
-    address::DEFAULT_PORT,
     calls::set_paused,
     connector::Connector,
     link::{Link, Notice, Patience, Policy, Target, runs_under_lock},
+    settings::{self, DEFAULT_ADDRESS},
     waits::{Awaited, Wait},
     writer::Retention,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use guards::Guards;
-use std::{env, time::Duration};
+use std::time::Duration;
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -42,15 +42,23 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to the agent that `$ROUNDELAY_AGENT` names, or else to `127.0.0.1:7464`.
+    /// Connects to the agent of this machine, which it finds as the commands do. Fails if that is not running.
+    ///
+    /// It uses `$ROUNDELAY_AGENT`, or else the agent or the only socket in the file of settings, or else
+    /// `127.0.0.1:7464`. At that last address, it refuses the agent of another ordinary user.
     pub async fn connect() -> Result<Self, Error> {
-        let named = env::var("ROUNDELAY_AGENT").ok().filter(|address| !address.is_empty());
-        Self::connect_to(&named.unwrap_or_else(|| format!("127.0.0.1:{DEFAULT_PORT}"))).await
+        let named = settings::agent().map_err(Error::invalid)?;
+        let is_default = named.is_none();
+        let address = named.unwrap_or_else(|| DEFAULT_ADDRESS.into());
+        Self::open(Target { address, is_default, credentials: None }).await
     }
 
     /// Connects to the agent at a loopback address, or at the path of its socket. Fails if it is not running.
     pub async fn connect_to(address: &str) -> Result<Self, Error> {
-        let target = Target { address: address.into(), credentials: None };
+        Self::open(Target { address: address.into(), is_default: false, credentials: None }).await
+    }
+
+    async fn open(target: Target) -> Result<Self, Error> {
         let calls = Connector::shared(target.clone());
         let mut link = Link::open(calls.clone(), Patience::Brief, log).await.map_err(Error::of)?;
         link.local_status().await.map_err(Error::of)?;

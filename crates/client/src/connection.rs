@@ -12,7 +12,8 @@ use crate::{
     },
     explanation::{Explanation, Postponed},
     retry::Retry,
-    target::RESTART_MAX,
+    target::{RESTART_MAX, Target},
+    trust,
 };
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
@@ -101,14 +102,23 @@ impl MemberTarget {
 }
 
 impl Agent {
-    /// Connects a command to the agent that `--agent` names.
+    /// Connects to the agent at an address that the caller has chosen.
     pub async fn reach(address: &str, credentials: Option<Credentials>) -> anyhow::Result<Self> {
+        Self::reach_target(&Target { address: address.into(), is_default: false, credentials })
+            .await
+    }
+
+    pub(crate) async fn reach_target(target: &Target) -> anyhow::Result<Self> {
+        let Target { address, is_default, credentials } = target;
         let address = match Endpoint::parse(address).map_err(invalid_address)? {
             Endpoint::Socket(path) => return Self::at_socket(&path).await,
             Endpoint::Tcp(address) => address,
         };
 
         let (stream, ip) = connect(&address).await?;
+        if *is_default {
+            trust::check(&stream).map_err(|error| absent(&address, error))??;
+        }
         if !is_loopback(ip) {
             return Self::over_tcp(address, stream, ip, credentials.as_ref()).await;
         }
@@ -119,7 +129,7 @@ impl Agent {
         let Some(refusal) = plain.refusal().await? else { return Ok(plain) };
         let (stream, ip) = connect(&address).await?;
 
-        match Self::over_tcp(address, stream, ip, Some(&credentials)).await {
+        match Self::over_tcp(address, stream, ip, Some(credentials)).await {
             // The refusal names the socket, which is the better way in.
             Err(_) if is_localhost(ip) => Err(plain.explain(&refusal)),
             secured => secured,

@@ -27,6 +27,7 @@ mod client;
 mod credentials;
 mod retry;
 mod target;
+mod trust;
 mod under_lock;
 
 #[cfg(not(feature = "internal"))]
@@ -77,6 +78,8 @@ pub mod locking;
 pub mod presence;
 #[doc(hidden)]
 pub mod series;
+#[doc(hidden)]
+pub mod settings;
 #[doc(hidden)]
 pub mod socket_owner;
 #[doc(hidden)]

@@ -12,6 +12,8 @@ pub const RESTART_MAX: Duration = Duration::from_secs(30);
 pub struct Target {
     /// An address, or the path of a socket.
     pub address: String,
+    /// Whether nobody has named the address. Each connection then checks whose agent listens there.
+    pub is_default: bool,
     pub credentials: Option<Credentials>,
 }
 
@@ -32,7 +34,7 @@ pub enum Patience {
 impl Target {
     /// Makes one attempt to connect.
     pub async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
-        let mut agent = Agent::reach(&self.address, self.credentials.clone()).await?;
+        let mut agent = Agent::reach_target(self).await?;
         agent.waits_until = patience.deadline();
         Ok(agent)
     }

@@ -1,5 +1,6 @@
 //! The commands that talk to an agent.
 
+mod address_source;
 mod jobs;
 mod leave;
 mod locks;
@@ -9,6 +10,7 @@ pub(crate) use leave::Leave;
 pub(crate) use locks::{Holds, Lock, Unlock};
 
 use super::receive::{Handle, Receive};
+use address_source::AddressSource;
 use clap::{
     Args, Subcommand,
     builder::{PathBufValueParser, TypedValueParser},
@@ -22,6 +24,7 @@ use roundelay_client::{
     api::{lock_name, series_name, topic},
     connection::Agent,
     link::{Patience, Target},
+    settings::DEFAULT_ADDRESS,
 };
 use roundelay_program::args::{Keys, OutputArgs, check_path, duration, item, number, whole};
 use std::{
@@ -532,7 +535,11 @@ fn agent_address(text: &str) -> Result<String, String> {
 /// The agent that a command talks to.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AgentTarget {
-    #[arg(long = "agent", value_name = "HOST:PORT|PATH", default_value = "127.0.0.1:7464")]
+    // This comes first, because the next field takes its value out of the matches.
+    #[command(flatten)]
+    source: AddressSource,
+
+    #[arg(long = "agent", value_name = "HOST:PORT|PATH", default_value = DEFAULT_ADDRESS)]
     #[arg(help = "Agent to use: its address, or the path of its socket [env: ROUNDELAY_AGENT]")]
     #[arg(value_parser = agent_address)]
     pub(crate) address: String,
@@ -548,6 +555,10 @@ impl AgentTarget {
     }
 
     pub(crate) fn to_target(&self) -> Target {
-        Target { address: self.address.clone(), credentials: self.keys.credentials() }
+        Target {
+            address: self.address.clone(),
+            is_default: self.source.is_default,
+            credentials: self.keys.credentials(),
+        }
     }
 }

@@ -7,7 +7,10 @@ mod leader;
 #[allow(dead_code, reason = "the test replaces its `main`")]
 mod standby;
 
+mod dev_agent;
 mod errors;
+mod finding;
+mod inherited;
 mod locks;
 mod protocol;
 mod waits;
