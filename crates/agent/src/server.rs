@@ -1,5 +1,6 @@
 //! Accepts the connections of clients. Programs use gRPC, browsers and probes use HTTP.
 
+mod confinement;
 pub(crate) mod discovery;
 pub(crate) mod entrance;
 mod needs;
@@ -9,6 +10,7 @@ mod socket;
 pub(crate) mod waiting;
 
 use crate::admission::{Admission, Caller, Origin};
+use confinement::Confinement;
 use entrance::pause_after;
 use futures_util::future::OptionFuture;
 use hyper_util::{
@@ -206,6 +208,7 @@ impl Server {
             admission: Arc::clone(&self.admission),
             origin,
             closed_by_agent: Arc::default(),
+            confinement: Confinement::default(),
         }
     }
 }

@@ -8,6 +8,7 @@ mod file;
 mod typed;
 mod variables;
 
+pub(crate) use roundelay_client::settings::variable;
 pub(crate) use variables::{unknown_to_agent, unknown_to_commands};
 
 use clap::{
@@ -17,7 +18,10 @@ use clap::{
 use file::{File, Line};
 use roundelay::Name;
 use roundelay_agent::args::{Agent, DNS_PREFIX, is_file};
-use roundelay_client::address::{Address, socket_path};
+use roundelay_client::{
+    address::{Address, socket_path},
+    settings::{self, SettingsFile as _, socket_address, switch},
+};
 use roundelay_program::{
     Usage,
     args::{QUOTED, check_path, item},
@@ -208,31 +212,12 @@ fn find(all: &Command) -> Result<Found<'_>, Usage> {
 /// The setting `agent`, if the agent of this machine serves commands only at its socket.
 fn only_socket<'a>(known: &[&'a Arg], file: &File) -> Result<Option<Entry<'a>>, Usage> {
     let Some(arg) = known.iter().find(|arg| name(arg) == "agent") else { return Ok(None) };
+    let Some((socket, dir)) = settings::only_socket(file).map_err(Usage)? else { return Ok(None) };
 
-    // Building the flags of the agent would slow down every command.
-    let is_in_file = file.lines.iter().any(|line| line.key == "socket-only");
-    if !is_in_file && env::var_os(variable("socket-only")).is_none() {
-        return Ok(None);
-    }
-
-    let agent = Agent::augment_args(Command::new("agent"));
-    let mut wanted = agent_settings(&agent);
-    wanted.retain(|arg| matches!(name(arg), "socket" | "socket-only"));
-    let found = choose(&agent, &[], [from_environment(&wanted)?, from_file(&wanted, file)?])?;
-
-    let setting = |wanted| found.iter().find(|entry| name(entry.arg) == wanted);
-    let is_only = setting("socket-only").is_some_and(|entry| !entry.is_off());
-    if is_only && let Some(socket) = setting("socket") {
-        let values = vec![socket_address(Path::new(&socket.values[0]))];
-        let Entry { origin, flaw, .. } = socket;
-        return Ok(Some(Entry { arg, values, origin: origin.clone(), flaw: flaw.clone() }));
-    }
-    Ok(None)
-}
-
-/// Writes a path so that `--agent` does not take it for a host.
-fn socket_address(path: &Path) -> String {
-    Path::new(".").join(path).display().to_string()
+    let path = Path::new(&socket.value);
+    let values = vec![socket_address(&dir.join(path)).map_err(Usage)?];
+    let flaw = check_path(path, dir).err().map(|why| format!("{}: {why}", socket.origin));
+    Ok(Some(Entry { arg, values, origin: socket.origin, flaw }))
 }
 
 /// The first value that the agent will refuse.
@@ -308,11 +293,6 @@ pub(crate) fn all_settings(all: &Command) -> ([&Command; 2], Vec<&Arg>) {
 
 fn name(arg: &Arg) -> &str {
     arg.get_long().expect("a setting has a long flag")
-}
-
-/// The environment variable of a setting.
-pub(crate) fn variable(name: &str) -> String {
-    format!("ROUNDELAY_{}", name.to_uppercase().replace('-', "_"))
 }
 
 fn is_switch(arg: &Arg) -> bool {
@@ -413,7 +393,7 @@ fn resolve(arg: &Arg, value: &str, dir: &Path) -> Result<String, String> {
     let path = dir.join(path);
     let text =
         path.to_str().ok_or("the directory of this file is not UTF-8; write the full path")?;
-    Ok(if name(arg) == "agent" { socket_address(&path) } else { text.into() })
+    if name(arg) == "agent" { socket_address(&path) } else { Ok(text.into()) }
 }
 
 impl<'a> Entry<'a> {
@@ -457,15 +437,6 @@ impl<'a> Entry<'a> {
             (true, "true") => Some(format!("--{flag}").into()),
             (true, _) => None,
         })
-    }
-}
-
-/// Parses the value of a switch.
-fn switch(value: &str) -> Result<bool, String> {
-    match value.to_ascii_lowercase().as_str() {
-        "true" | "1" => Ok(true),
-        "false" | "0" => Ok(false),
-        _ => Err(format!("{value:?} is invalid; use true or false")),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
 
 use super::{
+    confinement::Confinement,
     needs,
     service::{Calls, Service},
     waiting::Waiting,
@@ -20,7 +21,7 @@ use roundelay_client::api::{
 };
 use std::{
     convert::Infallible,
-    future::pending,
+    future::{pending, ready},
     ops::ControlFlow,
     sync::Arc,
     task::{Context, Poll},
@@ -55,6 +56,7 @@ pub(crate) struct ConnectionRouter {
     pub(crate) admission: Arc<Admission>,
     pub(crate) origin: Origin,
     pub(crate) closed_by_agent: ClosedByAgent,
+    pub(super) confinement: Confinement,
 }
 
 impl tower::Service<Request<Incoming>> for ConnectionRouter {
@@ -68,7 +70,11 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
         let router = self.clone();
-        let request = request.map(Body::new);
+        let mut request = request.map(Body::new);
+        if let Err(refusal) = self.confinement.admit(&mut request) {
+            return ready(Ok(with_protocol(refusal.into_http()))).boxed();
+        }
+
         if is_grpc(&request) {
             router.answer_call(request).map(with_protocol).map(Ok).boxed()
         } else {

@@ -1,5 +1,6 @@
 //! `roundelay.toml`: settings by the names of their flags.
 
+use roundelay_client::settings::{self, SYSTEM_FILE, Setting, SettingsFile};
 use roundelay_program::{
     Usage,
     args::check_path,
@@ -14,8 +15,6 @@ use toml::de::{DeTable, DeValue};
 
 /// The file in the working directory.
 const LOCAL_FILE: &str = "roundelay.toml";
-/// The file for the whole machine.
-const SYSTEM_FILE: &str = "/etc/roundelay/roundelay.toml";
 
 /// The settings of a file.
 #[derive(Default)]
@@ -44,22 +43,20 @@ impl File {
     /// uses the file in its working directory: other commands run anywhere, where a planted file
     /// could affect them.
     pub(super) fn find(named: Option<PathBuf>, is_agent: bool) -> Result<Self, Usage> {
-        let named = named.or_else(|| {
-            env::var_os("ROUNDELAY_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from)
-        });
-        if let Some(path) = named {
+        let usual = if is_agent { Ok(settings::named_file()) } else { settings::file_of_clients() };
+        if let Some(path) = named.or(usual.map_err(Usage)?) {
             check_path(&path, Path::new(""))
                 .map_err(|why| Usage(format!("cannot read the settings: {why}")))?;
             return Self::read(path);
         }
 
-        let defaults: &[&str] = if is_agent { &[LOCAL_FILE, SYSTEM_FILE] } else { &[SYSTEM_FILE] };
+        let defaults: &[&str] = if is_agent { &[LOCAL_FILE, SYSTEM_FILE] } else { &[] };
         for path in defaults.iter().map(Path::new) {
             match path.metadata() {
                 Ok(_) => return Self::read(path.into()),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => check_links(path)?,
-                // Not every user may read the file.
-                Err(_) if !is_agent => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    settings::check_links(path).map_err(Usage)?;
+                }
                 Err(error) => {
                     check_working_directory()?;
                     return Err(Usage(format!("cannot read {}: {error}", path.display())));
@@ -74,25 +71,23 @@ impl File {
         let lines = files::read(&path, |text| parse(text, &name))?;
         Ok(Self { path: Some(path), lines })
     }
-
-    /// The directory that relative paths in the file refer to.
-    pub(super) fn dir(&self) -> &Path {
-        self.path.as_deref().and_then(Path::parent).unwrap_or(Path::new(""))
-    }
 }
 
-/// Fails if a missing file is behind a link, as when its volume is not mounted yet.
-fn check_links(path: &Path) -> Result<(), Usage> {
-    let mut broken = path.ancestors().filter(|it| !it.exists());
-    let Some((link, target)) = broken.find_map(|it| Some((it, it.read_link().ok()?))) else {
-        return Ok(());
-    };
+impl SettingsFile for File {
+    fn dir(&self) -> &Path {
+        self.path.as_deref().and_then(Path::parent).unwrap_or(Path::new(""))
+    }
 
-    Err(Usage(format!(
-        "cannot read the settings: {} is a link to {}, which does not exist; restore that, or remove the link",
-        link.display(),
-        target.display()
-    )))
+    fn get(&self, name: &str) -> Result<Option<Setting>, String> {
+        let Some(line) = self.lines.iter().find(|line| line.key == name) else { return Ok(None) };
+        let [value] = &line.values[..] else {
+            return Err(format!(
+                "{}: {name}: this setting takes one value, not a list",
+                line.value_at
+            ));
+        };
+        Ok(Some(Setting { value: value.clone(), origin: line.key_at.clone() }))
+    }
 }
 
 /// Fails if this user may not enter the working directory, which hides whether it has a file of settings.
