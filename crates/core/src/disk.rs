@@ -11,8 +11,8 @@ pub const SLOW: Duration = Duration::from_millis(1500);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Event {
-    /// The driver has to time one sync, and answers with [`DiskTested`](crate::stack::Command::DiskTested) or
-    /// [`DiskFailed`](crate::stack::Command::DiskFailed).
+    /// The driver has to time one sync, and answers with [`DiskTested`](crate::stack::Command::DiskTested),
+    /// [`DiskFailed`](crate::stack::Command::DiskFailed) or [`DiskFull`](crate::stack::Command::DiskFull).
     TestWanted,
     /// This node stays out of the view, because it is [unfit](crate::stack::Stack::unfitness).
     Resting {
@@ -27,4 +27,10 @@ pub enum Event {
     StallingMember(NodeId),
     /// The process of this node has begun to stall again and again.
     Stalling,
+    /// The disk of this node has become full.
+    Full,
+    /// The disk of this node is no longer full.
+    HasRoom,
+    /// This member votes to remove another one, whose disk is full.
+    FullMember(NodeId),
 }

@@ -30,10 +30,12 @@ const RESULT_LIFETIME: Duration = Duration::from_secs(1);
 pub enum Cause {
     /// One sync takes [`SLOW`] or longer.
     SlowDisk,
-    /// Its saves fail, for example because its disk is full.
+    /// Its saves fail.
     CannotSave,
     /// Its process stands still for [`SLOW`] or longer, again and again.
     Stalls,
+    /// Its disk is full. It can still save views, holds and some messages, in the room that it has reserved.
+    FullDisk,
 }
 
 /// The state of a node that is unfit, or still rests.
@@ -68,8 +70,8 @@ pub(crate) enum Verdict {
 pub(crate) struct Fitness {
     /// The duration of the last test. None without a disk, and zero before the first result.
     last: Option<Duration>,
-    /// Whether that test has failed.
-    has_failed: bool,
+    /// The reason why that test has failed.
+    failure: Option<Cause>,
     /// Whether it has ended since the last heartbeat.
     is_recent: bool,
     tested_at: Time,
@@ -92,11 +94,13 @@ struct Test {
 
 impl Handicap {
     pub(crate) const CANNOT_SAVE: Self = Self { cause: Cause::CannotSave, delay: Duration::ZERO };
+    pub(crate) const FULL_DISK: Self = Self { cause: Cause::FullDisk, delay: Duration::ZERO };
 
     /// Whether a machine with the other handicap is about as bad a member, or worse.
     pub(crate) fn is_matched_by(self, other: Self) -> bool {
-        if self.cause == Cause::CannotSave {
-            return other.cause == Cause::CannotSave;
+        let fails = |cause| matches!(cause, Cause::CannotSave | Cause::FullDisk);
+        if fails(self.cause) {
+            return fails(other.cause);
         }
         other.delay > self.delay / 2
     }
@@ -123,16 +127,21 @@ impl Fitness {
     }
 
     /// Takes the result of a test. A node that rests keeps testing, so this also ends the rest.
-    pub(crate) fn on_tested(&mut self, took: Duration, is_ok: bool, now: Time) -> Option<Event> {
+    pub(crate) fn on_tested(
+        &mut self,
+        took: Duration,
+        failure: Option<Cause>,
+        now: Time,
+    ) -> Option<Event> {
         let stalled = self.running.take().map_or(Duration::ZERO, |test| test.stalled);
         let took = took.saturating_sub(stalled);
 
         self.last = Some(took);
-        self.has_failed = !is_ok;
+        self.failure = failure;
         self.is_recent = true;
         self.tested_at = now;
 
-        if took > QUICK || !is_ok {
+        if took > QUICK || failure.is_some() {
             self.prolong_rest(now);
         }
         self.rest.take_if(|_| self.rest_until <= now).map(|_| Event::Recovered)
@@ -159,9 +168,12 @@ impl Fitness {
     pub(crate) fn causes(&self, now: Time) -> impl Iterator<Item = Cause> + use<> {
         let stalls = self.stalls.are_frequent(now).then_some(Cause::Stalls);
         let disk = (self.sync_time(now) >= SLOW).then_some(Cause::SlowDisk);
-        let failure = self.has_failed.then_some(Cause::CannotSave);
 
-        [stalls, disk, failure].into_iter().flatten()
+        [stalls, disk, self.failure].into_iter().flatten()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.failure == Some(Cause::FullDisk)
     }
 
     pub(crate) fn unfitness(&self, now: Time) -> Option<Unfitness> {
@@ -169,26 +181,30 @@ impl Fitness {
         Some(Unfitness { cause: present.or(self.rest)?, is_past: present.is_none() })
     }
 
-    /// Returns the greatest weakness that the node has shown lately.
+    /// Returns the greatest weakness that the node has shown lately. A full disk comes first, because the senders have to know of it.
     pub(crate) fn handicap(&self, now: Time) -> Option<Handicap> {
+        if self.is_full() {
+            return Some(Handicap::FULL_DISK);
+        }
+
         let sync = self.last.filter(|took| *took > QUICK);
         let disk = sync.map(|delay| Handicap { cause: Cause::SlowDisk, delay });
         let stall = self.stalls.recent(now).map(|delay| Handicap { cause: Cause::Stalls, delay });
-        let failure = self.has_failed.then_some(Handicap::CANNOT_SAVE);
+        let failure = self.failure.map(|_| Handicap::CANNOT_SAVE);
 
         [disk, stall, failure].into_iter().flatten().max_by_key(|handicap| handicap.delay)
     }
 
     /// Returns the verdict for this heartbeat. An older test does not count, because all disks may have slowed down since.
     ///
-    /// The `cause` is the first one that counts in this group. Stalls make a member unfit only if it `can_go`:
+    /// The `cause` is the first one that counts in this group. Stalls and a full disk make a member unfit only if it `can_go`:
     /// unlike a slow disk, they leave it the time to finish its locks.
     pub(crate) fn on_beat(&mut self, cause: Option<Cause>, can_go: bool, now: Time) -> Verdict {
         let is_recent = take(&mut self.is_recent);
 
         match cause {
             Some(Cause::SlowDisk) => Verdict::Unfit,
-            Some(Cause::Stalls) if can_go => Verdict::Unfit,
+            Some(Cause::Stalls | Cause::FullDisk) if can_go => Verdict::Unfit,
             _ if is_recent && self.handicap(now).is_none() => Verdict::Fit,
             _ => Verdict::Unknown,
         }
@@ -206,7 +222,7 @@ impl Fitness {
 
     /// Whether only further tests can show that the node is fit again.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.rest.is_some() || self.has_failed || self.last > Some(QUICK)
+        self.rest.is_some() || self.failure.is_some() || self.last > Some(QUICK)
     }
 
     /// Whether the last test is too old to tell that the node can save.
@@ -242,7 +258,7 @@ impl Fitness {
         let cause = self.rest?;
         let delay = match cause {
             Cause::SlowDisk => self.sync_time(now),
-            Cause::CannotSave => Duration::ZERO,
+            Cause::CannotSave | Cause::FullDisk => Duration::ZERO,
             Cause::Stalls => self.stalls.last(),
         };
         Some(Handicap { cause, delay })

@@ -137,8 +137,8 @@ enum Wakeup {
     JobsSaved((u64, bool)),
     /// The last change of a value that is on disk.
     ValuesSaved(u64),
-    /// The time that a test of the disk has taken, and whether the node can save.
-    DiskTested((Duration, bool)),
+    /// The result of a test of the disk.
+    DiskTested(Command),
     /// The state of the application at a position, or `None` if it refused the request.
     Snapshot(u64, Option<Bytes>),
     Timer,
@@ -265,8 +265,7 @@ impl Driver {
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);
             }
-            Wakeup::DiskTested((took, true)) => executor.command(Command::DiskTested(took)),
-            Wakeup::DiskTested((took, false)) => executor.command(Command::DiskFailed(took)),
+            Wakeup::DiskTested(result) => executor.command(result),
             Wakeup::Snapshot(position, state) => {
                 executor.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }

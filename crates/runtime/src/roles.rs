@@ -22,7 +22,7 @@ pub use roundelay_core::roles::{
 };
 
 use crate::{error::ForgetError, node::Node, request::Request};
-use roundelay_core::{NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX};
+use roundelay_core::{Name, NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX};
 use std::{sync::Arc, time::Duration};
 
 /// How long a caller waits for the new size. The core gives up a little earlier.
@@ -75,7 +75,13 @@ impl Node {
         *self.shared().unfitness.borrow()
     }
 
-    /// Waits until this node wants to give up its place for its stalls, or until it no longer does.
+    /// Returns the members with full disks that the group keeps. While there is one, send no ordered message.
+    #[doc(hidden)]
+    pub fn full_members(&self) -> Vec<Name> {
+        self.shared().full_members.borrow().clone()
+    }
+
+    /// Waits until this node wants to give up its place as unfit, or until it no longer does.
     #[doc(hidden)]
     pub async fn wait_wants_to_yield(&self, wants: bool) {
         let mut changes = self.shared().wants_to_yield.subscribe();

@@ -59,7 +59,9 @@ pub(crate) struct Shared {
     pub(crate) has_holds: watch::Sender<bool>,
     /// Why the node was unfit to vote at the last timer.
     pub(crate) unfitness: watch::Sender<Option<Unfitness>>,
-    /// Whether the node wanted to give up its place for its stalls at the last timer.
+    /// The members with full disks that the group keeps.
+    pub(crate) full_members: watch::Sender<Vec<Name>>,
+    /// Whether the node wanted to give up its place as unfit at the last timer.
     pub(crate) wants_to_yield: watch::Sender<bool>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
@@ -134,6 +136,7 @@ impl Shared {
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),
             unfitness: watch::Sender::default(),
+            full_members: watch::Sender::default(),
             wants_to_yield: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,

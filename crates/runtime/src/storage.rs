@@ -221,7 +221,7 @@ impl Storage {
             create_record(dir, node)?;
         }
 
-        let database = backend::open(&path)?;
+        let database = backend::open_with_reserve(&path)?;
         let lock = Some(Arc::new(lock));
         let storage = Self { database, node: node.clone(), path, lock, content: Mutex::default() };
         storage.check_owner(dir)?;

@@ -165,9 +165,10 @@ fn every_machine_names_the_member_with_a_failing_disk() {
     on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
         fleet.wait(secs(5));
         fleet.fill_disk(2);
+        fleet.wait(secs(2));
 
         for at in [0, 3] {
-            assert!(fleet.doctor(at).unwrap().concat().starts_with("disk: on n2: cannot write"));
+            assert!(fleet.doctor(at).unwrap().concat().contains("disk: on n2: the disk of "));
         }
     });
 }

@@ -287,7 +287,7 @@ fn starved_witness_joins_when_a_member_stops() {
 #[test]
 fn unfit_observer_leaves_a_free_place_alone() {
     for (impair, cause) in
-        [(Fleet::starve as fn(&mut Fleet, usize), "stalls"), (Fleet::fill_disk, "cannot_save")]
+        [(Fleet::starve as fn(&mut Fleet, usize), "stalls"), (Fleet::fill_disk, "full_disk")]
     {
         before_start(Setup::of(3), |fleet| {
             let [.., observer] = fleet.with_successor();

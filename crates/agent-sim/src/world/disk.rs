@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs::{self, File, Metadata},
     io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
@@ -16,6 +16,8 @@ pub(crate) struct Disk {
     dir: PathBuf,
     /// The length of each file at its last sync, by inode.
     synced: BTreeMap<u64, u64>,
+    /// The length that each file can reach on a full disk, by inode. The open file keeps other files from getting that inode.
+    reserved: BTreeMap<u64, (File, u64)>,
 }
 
 /// The files of a disk.
@@ -24,7 +26,13 @@ pub(crate) struct Backup(BTreeMap<PathBuf, Vec<u8>>);
 impl Disk {
     pub(super) fn new(dir: PathBuf) -> Self {
         fs::create_dir(&dir).unwrap();
-        Self { delay: Duration::ZERO, is_full: false, dir, synced: BTreeMap::new() }
+        Self {
+            delay: Duration::ZERO,
+            is_full: false,
+            dir,
+            synced: BTreeMap::new(),
+            reserved: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn erase(&mut self) {
@@ -49,14 +57,37 @@ impl Disk {
         }
     }
 
-    pub(super) fn begin_write(&self) -> io::Result<()> {
-        if self.is_full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+    pub(super) fn reserve(&mut self, path: &Path, end: u64) -> bool {
+        let Ok(file) = File::open(path) else { return true };
+        let inode = file.metadata().unwrap().ino();
+        if end <= self.room(inode) {
+            return true;
+        }
+
+        if !self.is_full {
+            self.reserved.retain(|_, (file, _)| file.metadata().unwrap().nlink() > 0);
+            self.reserved.insert(inode, (file, end));
+        }
+        !self.is_full
+    }
+
+    fn room(&self, inode: u64) -> u64 {
+        self.reserved.get(&inode).map_or(0, |(_, end)| *end)
+    }
+
+    pub(super) fn begin_write(&self, path: &Path) -> io::Result<()> {
+        if self.is_full { self.check_room(&fs::metadata(path)?) } else { Ok(()) }
+    }
+
+    fn check_room(&self, file: &Metadata) -> io::Result<()> {
+        let fits = !self.is_full || file.len() <= self.room(file.ino());
+        if fits { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 
     pub(super) fn sync(&mut self, file: &File) -> io::Result<()> {
         let file = file.metadata()?;
         if file.is_file() {
-            self.begin_write()?;
+            self.check_room(&file)?;
             self.synced.insert(file.ino(), file.len());
         }
         Ok(())
@@ -73,10 +104,15 @@ impl Disk {
     }
 
     /// Replaces each database with a copy, so that the destructors of a killed process cannot close it in order.
-    pub(super) fn detach_databases(&self) {
+    pub(super) fn detach_databases(&mut self) {
         for path in files(&self.dir).iter().filter(|path| is_database(path)) {
             let copy = path.with_extension("copy");
             fs::copy(path, &copy).unwrap();
+
+            let inode = |path: &Path| fs::metadata(path).unwrap().ino();
+            if let Some((_, end)) = self.reserved.remove(&inode(path)) {
+                self.reserved.insert(inode(&copy), (File::open(&copy).unwrap(), end));
+            }
             fs::rename(copy, path).unwrap();
         }
     }

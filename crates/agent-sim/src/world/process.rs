@@ -23,6 +23,7 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     panic::{AssertUnwindSafe, resume_unwind},
+    path::Path,
     process::Command,
     rc::Rc,
     sync::{Arc, Mutex},
@@ -267,10 +268,10 @@ impl simulated::Process for Process {
         half + lock(&self.dice).up_to(half)
     }
 
-    fn begin_write(&self) -> io::Result<()> {
+    fn begin_write(&self, path: &Path) -> io::Result<()> {
         self.check_alive()?;
         lock(&self.state).has_databases = true;
-        self.machine.disk().begin_write()
+        self.machine.disk().begin_write(path)
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
@@ -280,6 +281,10 @@ impl simulated::Process for Process {
 
     fn free_bytes(&self) -> u64 {
         if self.machine.disk().is_full { 0 } else { 10 << 30 }
+    }
+
+    fn reserve(&self, path: &Path, end: u64) -> bool {
+        self.check_alive().is_ok() && self.machine.disk().reserve(path, end)
     }
 
     fn host_name(&self) -> String {

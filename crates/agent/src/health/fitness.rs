@@ -6,7 +6,7 @@ use super::{
     finding::{Check, finding},
     probe::Probe,
 };
-use crate::status::fitness::STALLS;
+use crate::status::fitness::{FULL_DISK, STALLS};
 use roundelay_client::{
     api::v1::{self, Finding, Severity},
     description::{Description, observed},
@@ -43,11 +43,21 @@ pub(super) fn check(name: &str, examined: &v1::ExamineResponse) -> Vec<Finding> 
         // A stall also delays the test of the disk.
         let is_delayed = !is_disk_ok && examined.disk.as_ref().is_some_and(has_only_been_slow);
         if is_delayed { vec![stalls] } else { vec![of_disk, stalls] }
+    } else if unfit.cause == FULL_DISK {
+        vec![finding(Check::Disk, name, Err(locate(full_disk(examined))))]
     } else if is_disk_ok {
         vec![finding(Check::Disk, name, Err(description.with_hint("check the disk and the log")))]
     } else {
         vec![of_disk]
     }
+}
+
+fn full_disk(examined: &v1::ExamineResponse) -> Description {
+    let directory = examined.disk.as_ref().map_or("the data directory", |disk| &disk.directory);
+
+    observed(format!("the disk of {directory} is full"))
+        .with_detail("if the group needs the vote of this machine, it refuses ordered messages")
+        .with_remedy("Free at least 64 MiB, but delete nothing in that directory. The agent then recovers by itself")
 }
 
 /// Describes each member that has answered slowly, if another machine has answered quickly.

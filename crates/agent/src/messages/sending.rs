@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, future::BoxFuture, stream};
 use roundelay::{MessageId, Name, SendError};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{Failure, UNKNOWN, invalid, unknown, v1, with_outcome};
+use roundelay_client::api::{self, Failure, UNKNOWN, invalid, unknown, v1, with_outcome};
 use std::{
     collections::VecDeque,
     slice,
@@ -28,7 +28,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// The size limit of a batch for a member, unless its first message is larger.
 const BATCH_BYTES: usize = 1 << 20;
@@ -218,6 +218,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 }
                 Next::New(count) => {
                     expiry.check(|| checked.is_some_and(|id| messages.log.has_forgotten(id)))?;
+                    messages.check_disks()?;
                     let payloads = &self.unsent.make_contiguous()[..count];
                     messages.enqueue(payloads, &self.sender, id).await.map_err(send_error)?.boxed()
                 }
@@ -304,6 +305,7 @@ impl Messages {
 
         if !self.node.observes() && id.as_ref().is_none_or(|id| id.is_new) {
             let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
+            self.check_disks()?;
             let receipt = self.enqueue(slice::from_ref(&payload), &sender, id).await;
             match receipt.map_err(send_error)?.await[0] {
                 Err(SendError::Leaving) if self.node.observes() => {}
@@ -319,6 +321,20 @@ impl Messages {
             positions.reserve(1).await.add(Err(error));
         }
         answers.next().await.expect("`positions` is still open")?.remove(0)
+    }
+
+    /// Refuses new messages while the group keeps a member with a full disk.
+    fn check_disks(&self) -> Result<(), Status> {
+        let names = self.node.full_members();
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let names = names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+        let reason = format!(
+            "the disk is full on {names}, so the group cannot store the message; free some space there"
+        );
+        Err(api::refused(Code::ResourceExhausted, reason))
     }
 
     /// Waits for the results of a batch, and adds each message to `answers` or to `refused`. An error ends the call.

@@ -8,6 +8,8 @@ use roundelay_client::api::v1;
 
 /// The name of [`Cause::Stalls`] in the API.
 pub(crate) const STALLS: &str = "stalls";
+/// The name of [`Cause::FullDisk`] in the API.
+pub(crate) const FULL_DISK: &str = "full_disk";
 
 #[deny(clippy::wildcard_enum_match_arm, reason = "a new cause needs an arm")]
 pub(crate) fn unfitness(node: &Node) -> Option<v1::Unfitness> {
@@ -20,6 +22,9 @@ pub(crate) fn unfitness(node: &Node) -> Option<v1::Unfitness> {
         }
         Cause::CannotSave => {
             ("cannot_save", "failed writes", "the agent cannot save to its data directory".into())
+        }
+        Cause::FullDisk => {
+            (FULL_DISK, "a full disk", "the disk of the data directory is full".into())
         }
         Cause::Stalls => {
             (STALLS, "stalls", format!("the agent stalls again and again for {slow} s or more"))

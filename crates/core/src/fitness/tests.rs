@@ -24,7 +24,7 @@ fn stalled(took: Duration, ends: &[u64]) -> Fitness {
 /// Returns the seconds that a node rests for this cause, if all tests are quick from then on.
 fn rest(fitness: &mut Fitness, cause: Cause, start: u64) -> u64 {
     fitness.rest(cause, at(start));
-    (1..1000).find(|second| fitness.on_tested(QUICK, true, at(start + second)).is_some()).unwrap()
+    (1..1000).find(|second| fitness.on_tested(QUICK, None, at(start + second)).is_some()).unwrap()
 }
 
 fn verdict(fitness: &mut Fitness, can_go: bool, now: Time) -> Verdict {
@@ -46,10 +46,10 @@ fn stall_or_failed_save_prolongs_the_rest() {
     fitness.rest(Cause::Stalls, at(0));
 
     fitness.on_stalled(STALL, at(8));
-    assert_eq!(fitness.on_tested(QUICK, true, at(12)), None);
-    assert_eq!(fitness.on_tested(QUICK, false, at(19)), None);
-    assert_eq!(fitness.on_tested(QUICK, true, at(28)), None);
-    assert_eq!(fitness.on_tested(QUICK, true, at(29)), Some(Event::Recovered));
+    assert_eq!(fitness.on_tested(QUICK, None, at(12)), None);
+    assert_eq!(fitness.on_tested(QUICK, Some(Cause::CannotSave), at(19)), None);
+    assert_eq!(fitness.on_tested(QUICK, None, at(28)), None);
+    assert_eq!(fitness.on_tested(QUICK, None, at(29)), Some(Event::Recovered));
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn unfinished_test_counts_as_slow() {
     let mut fitness = Fitness::default();
     assert_eq!(fitness.begin_test(at(0)), None, "the node may have no disk");
 
-    fitness.on_tested(QUICK, true, at(0));
+    fitness.on_tested(QUICK, None, at(0));
     assert_eq!(fitness.begin_test(at(0)), Some(Event::TestWanted));
     let verdicts = [0, 1, 2].map(|second| verdict(&mut fitness, false, at(second)));
     assert_eq!(verdicts, [Verdict::Fit, Verdict::Unknown, Verdict::Unfit]);
@@ -92,15 +92,15 @@ fn stall_during_a_test_is_not_blamed_on_the_disk() {
 
     fitness.on_stalled(STALL, at(2));
     assert_eq!(fitness.causes(at(2)).next(), None);
-    fitness.on_tested(STALL, true, at(2));
+    fitness.on_tested(STALL, None, at(2));
     assert_eq!(fitness.causes(at(2)).next(), None);
 }
 
 #[test]
 fn bad_test_does_not_hide_frequent_stalls() {
-    for (took, is_ok) in [(STALL, true), (QUICK, false)] {
+    for (took, failure) in [(STALL, None), (QUICK, Some(Cause::CannotSave))] {
         let mut fitness = stalled(STALL, &[2, 4, 6]);
-        fitness.on_tested(took, is_ok, at(8));
+        fitness.on_tested(took, failure, at(8));
         assert_eq!(fitness.causes(at(8)).next(), Some(Cause::Stalls));
     }
 }
@@ -118,7 +118,7 @@ fn stalling_member_accuses_itself_only_when_it_can_go() {
 fn member_feels_fit_long_after_an_equal_one_has_stopped_feeling_unfit() {
     let mut fitness = stalled(STALL, &[2, 4, 6]);
     let verdicts = [15, 16, 25, 26].map(|second| {
-        fitness.on_tested(QUICK, true, at(second));
+        fitness.on_tested(QUICK, None, at(second));
         verdict(&mut fitness, true, at(second))
     });
     assert_eq!(verdicts, [Verdict::Unfit, Verdict::Unknown, Verdict::Unknown, Verdict::Fit]);

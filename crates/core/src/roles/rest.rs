@@ -3,7 +3,7 @@
 use super::{
     Message,
     plan::{Plan, SIZE_MIN, Voter},
-    storage::can_witness,
+    storage::{can_witness, storage_of},
 };
 use crate::{
     fitness::{Cause, Handicap},
@@ -15,6 +15,8 @@ use core::time::Duration;
 
 /// A member repeats the report of its handicap with each heartbeat. It counts for this long.
 const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+/// A member with a full disk that has not given up its place within this time counts as staying.
+const YIELD_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Rest {
@@ -24,12 +26,42 @@ pub(super) struct Rest {
     pub(super) has_cost_place: bool,
     /// The handicap that each member has reported, and the time of its report.
     reports: BTreeMap<NodeId, (Handicap, Time)>,
+    /// The first report of each member whose disk is full. These and their reports include this node.
+    full_since: BTreeMap<NodeId, Time>,
 }
 
 impl Rest {
     pub(super) fn on_report(&mut self, member: NodeId, handicap: Handicap, now: Time) {
         self.reports.retain(|_, (_, time)| now.since(*time) < REPORT_LIFETIME);
+        self.full_since.retain(|member, _| self.reports.contains_key(member));
         self.reports.insert(member, (handicap, now));
+    }
+
+    pub(super) fn on_disk_report(&mut self, member: NodeId, is_full: bool, now: Time) {
+        if is_full {
+            self.on_report(member, Handicap::FULL_DISK, now);
+            self.full_since.entry(member).or_insert(now);
+        } else if self.full_since.remove(&member).is_some() {
+            self.reports.remove(&member);
+        }
+    }
+
+    pub(super) fn knows_full_disk(&self, now: Time) -> bool {
+        self.full_since.keys().any(|member| self.reported(*member, now).is_some())
+    }
+
+    /// Returns the members with full disks that cannot give up their places, or have not done so in time.
+    pub(super) fn full_members(&self, plan: &Plan, staying: &[Voter], now: Time) -> Vec<Name> {
+        let is_full = |it: &&Voter| self.reported(it.name.id(), now) == Some(Handicap::FULL_DISK);
+        let will_go = |it: &Voter| {
+            let is_automatic = storage_of(it.instance).is_some();
+            let since = self.full_since.get(&it.name.id());
+            let is_overdue = since.is_some_and(|since| now.since(*since) >= YIELD_TIMEOUT);
+
+            is_automatic && !is_overdue && self.can_spare(&it.name, plan, staying, now)
+        };
+
+        staying.iter().filter(is_full).filter(|it| !will_go(it)).map(|it| it.name.clone()).collect()
     }
 
     pub(super) fn reported(&self, member: NodeId, now: Time) -> Option<Handicap> {
@@ -43,6 +75,7 @@ impl Rest {
     /// Silence shows that a member is fit only if it `would_report` to this node.
     pub(super) fn helps(
         &self,
+        me: NodeId,
         own: Handicap,
         staying: &[Voter],
         would_report: impl Fn(NodeId) -> bool,
@@ -50,7 +83,7 @@ impl Rest {
     ) -> bool {
         let is_no_better = |voter: &Voter| {
             let id = voter.name.id();
-            match self.reported(id, now) {
+            match self.reported(id, now).filter(|_| id != me) {
                 Some(theirs) => Some(own.is_matched_by(theirs)),
                 None => would_report(id).then_some(false),
             }
@@ -81,6 +114,7 @@ impl From<Handicap> for Message {
         match cause {
             Cause::SlowDisk => Self::SlowDisk(delay),
             Cause::CannotSave => Self::CannotSave,
+            Cause::FullDisk => Self::FullDisk(true),
             Cause::Stalls => Self::Stalled(delay),
         }
     }
@@ -135,10 +169,29 @@ mod tests {
     }
 
     #[test]
+    fn full_member_stops_the_senders_only_if_it_stays() {
+        let voters = voters(3);
+        let plan = Plan::new(1, 1, 1, Some(7), voters.clone());
+        let mut rest = Rest::default();
+        let mut report = |member, is_full, second| {
+            let now = Time::ZERO + Duration::from_secs(second);
+            rest.on_disk_report(name(member).id(), is_full, now);
+            rest.full_members(&plan, &voters, now)
+        };
+
+        assert_eq!(report(0, true, 0), []);
+        assert_eq!(report(1, true, 1), [name(0), name(1)]);
+        assert_eq!(report(1, false, 2), []);
+
+        assert_eq!([9, 18].map(|second| report(0, true, second)), [[], []]);
+        assert_eq!(report(0, true, 20), [name(0)]);
+    }
+
+    #[test]
     fn observer_compares_itself_with_the_members_that_it_hears() {
         let helps = |stalling: &[usize], linked: usize| {
             let is_linked = |id| (0..linked).any(|member| name(member).id() == id);
-            with_stalls(stalling).helps(STALLS, &voters(7), is_linked, Time::ZERO)
+            with_stalls(stalling).helps(name(7).id(), STALLS, &voters(7), is_linked, Time::ZERO)
         };
 
         assert!(helps(&[], 0) && helps(&[], 1) && helps(&[0], 7));

@@ -20,6 +20,10 @@ pub(super) fn open(_: &Path) -> Result<Database> {
     unreachable!("{DISABLED}")
 }
 
+pub(super) fn open_with_reserve(_: &Path) -> Result<Database> {
+    unreachable!("{DISABLED}")
+}
+
 pub(super) fn read(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
     match *database {}
 }

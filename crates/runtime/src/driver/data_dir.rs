@@ -7,6 +7,9 @@
 //! learns how far the log is on disk.
 //!
 //! **Holds:** Another thread writes them to the file of the record, whose save may therefore wait for one transaction.
+//!
+//! **Full disk:** The file of the record and the log have reserved room. An agent also tells the core, which keeps further
+//! messages away, and repeats a batch that does not fit. Any other node stops then, because its group would wait for it.
 
 mod holds;
 mod speed;
@@ -15,7 +18,7 @@ mod stopwatch;
 use crate::{
     bounded_queue::DriverWaker,
     error::StartError,
-    host::thread::drop_in_background,
+    host::{disk, thread::drop_in_background},
     label::Label,
     plan::Plan,
     storage::{
@@ -30,9 +33,10 @@ use crate::{
 };
 use holds::HoldSaver;
 use roundelay_core::{
-    Name, Time,
+    Time,
     holds::{Save, Saved as SavedHolds},
     multicast::LogEntry,
+    stack::Command,
     view::{Record, Saved},
 };
 use speed::SpeedTest;
@@ -42,7 +46,6 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
     task::{self, Poll, ready},
-    time::Duration,
 };
 use stopwatch::{SECOND, Stopwatch, TIMEOUT_SECONDS, timed_out};
 use tokio::time::timeout;
@@ -67,6 +70,9 @@ pub(super) struct DataDir {
     dir_check: Option<DirCheck>,
     dir_watch: Option<DirWatch>,
     speed: Option<SpeedTest>,
+    waits_for_room: bool,
+    /// The last result of [`Self::lacks_room`].
+    lacked_room: bool,
 }
 
 /// The durable log, and the thread that writes it.
@@ -77,18 +83,24 @@ struct Journal {
     /// The thread owns the log and the batch during a write.
     writer: Writer<(Log, Batch), Written>,
     timeout_seconds: u32,
+    /// Whether a batch that does not fit is repeated.
+    waits_for_room: bool,
+    /// Whether the disk was too full at the last write.
+    lacks_room: bool,
+    /// When the log looks for room again.
+    retry_at: Time,
 }
 
 struct Written {
     log: Log,
-    /// An empty batch, whose memory can be used again.
+    /// The batch, which is empty unless the disk was too full.
     batch: Batch,
     /// The number of the last durable entry.
     until: Result<u64, StorageError>,
 }
 
 enum State {
-    /// Nothing is being written. The batch is an empty spare.
+    /// Nothing is being written. The batch is an empty spare, or has to be repeated.
     Idle(Log, Batch),
     Writing(Stopwatch),
     /// A write has failed.
@@ -113,7 +125,7 @@ impl DataDir {
         storage.raise_format()?;
 
         let (journal, log) = if plan.options.durable {
-            let (journal, log) = Journal::open(dir, &plan.name, &storage, record.as_ref())?;
+            let (journal, log) = Journal::open(dir, plan, &storage, record.as_ref())?;
             (Some(journal), log)
         } else {
             (None, Vec::new())
@@ -142,6 +154,8 @@ impl DataDir {
             speed: Some(SpeedTest::start(dir).map_err(StartError::System)?),
             dir_check: Some(dir_check),
             dir_watch: Some(dir_watch.map_err(StartError::System)?),
+            waits_for_room: plan.options.waits_for_room,
+            lacked_room: false,
         })
     }
 
@@ -185,12 +199,31 @@ impl DataDir {
         self.speed.is_some()
     }
 
-    /// Returns the duration of the test, and whether the node can save. A value may need more space than the test.
-    pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<(Duration, bool)> {
+    /// Returns the result of a test, as a command for the core. Begins a test when the disk fills.
+    pub(super) fn poll_speed(&mut self, cx: &mut task::Context<'_>) -> Poll<Command> {
+        let lacks_room = self.lacks_room();
         let Some(speed) = &mut self.speed else { return Poll::Pending };
+        if mem::replace(&mut self.lacked_room, lacks_room) != lacks_room {
+            speed.begin();
+        }
 
-        let (took, is_ok) = ready!(speed.poll(cx));
-        Poll::Ready((took, is_ok && !self.values.as_ref().is_some_and(ValueFile::is_failing)))
+        let (took, written) = ready!(speed.poll(cx));
+        let is_full = lacks_room || written.as_ref().is_err_and(disk::is_full);
+        // A value may need more space than the test.
+        let fails = written.is_err() || self.values.as_ref().is_some_and(ValueFile::is_failing);
+
+        Poll::Ready(if is_full && self.waits_for_room {
+            Command::DiskFull(took)
+        } else if fails {
+            Command::DiskFailed(took)
+        } else {
+            Command::DiskTested(took)
+        })
+    }
+
+    fn lacks_room(&self) -> bool {
+        self.dir_watch.as_ref().is_some_and(DirWatch::is_disk_full)
+            || self.journal.as_ref().is_some_and(|journal| journal.lacks_room)
     }
 
     pub(super) fn dir_check(&self) -> Option<&DirCheck> {
@@ -342,7 +375,7 @@ impl Journal {
     /// Opens the log that belongs to this record, and returns its entries as well.
     fn open(
         dir: &Path,
-        name: &Name,
+        plan: &Plan,
         storage: &Storage,
         record: Option<&Record>,
     ) -> Result<(Self, Vec<LogEntry>), StartError> {
@@ -352,11 +385,19 @@ impl Journal {
             log::check_record(record, &entries, &storage.path)?;
         }
 
+        let lacks_room = log.lacks_room();
         let state = State::Idle(log.locked(storage.lock.clone()), Batch::default());
-        let writer = Writer::start(format!("roundelay-{name}-log"), Self::write);
+        let writer = Writer::start(format!("roundelay-{}-log", plan.name), Self::write);
         let writer = writer.map_err(StartError::System)?;
-        let journal =
-            Self { batch: Batch::default(), state, writer, timeout_seconds: TIMEOUT_SECONDS };
+        let journal = Self {
+            batch: Batch::default(),
+            state,
+            writer,
+            timeout_seconds: TIMEOUT_SECONDS,
+            waits_for_room: plan.options.waits_for_room,
+            lacks_room,
+            retry_at: Time::ZERO,
+        };
         Ok((journal, entries))
     }
 
@@ -371,22 +412,26 @@ impl Journal {
     }
 
     fn deadline(&self) -> Option<Time> {
-        let State::Writing(stopwatch) = &self.state else { return None };
-        Some(stopwatch.next_tick())
+        match &self.state {
+            State::Writing(stopwatch) => Some(stopwatch.next_tick()),
+            State::Idle(..) if self.lacks_room => Some(self.retry_at),
+            _ => None,
+        }
     }
 
     fn flush(&mut self, now: Time) {
-        if self.batch.is_empty() {
+        let State::Idle(_, last) = &self.state else { return };
+        let has_next = last.is_empty() && !self.batch.is_empty();
+        let is_retry_due = self.lacks_room && self.retry_at <= now;
+        if !has_next && !is_retry_due {
             return;
         }
 
         let writing = State::Writing(Stopwatch::start(now));
-        match mem::replace(&mut self.state, writing) {
-            State::Idle(log, spare) => {
-                let batch = mem::replace(&mut self.batch, spare);
-                self.writer.write((log, batch));
-            }
-            not_idle => self.state = not_idle,
+        if let State::Idle(log, last) = mem::replace(&mut self.state, writing) {
+            let batch = if has_next { mem::replace(&mut self.batch, last) } else { last };
+            self.retry_at = now + SECOND;
+            self.writer.write((log, batch));
         }
     }
 
@@ -396,7 +441,13 @@ impl Journal {
         }
 
         let error = match ready!(self.writer.poll(cx)) {
+            Some(Written { log, batch, until: Ok(_) })
+                if !batch.is_empty() && !self.waits_for_room =>
+            {
+                log.full_error()
+            }
             Some(Written { log, batch, until: Ok(number) }) => {
+                self.lacks_room = log.lacks_room();
                 self.state = State::Idle(log, batch);
                 return Poll::Ready(Ok(number));
             }
@@ -404,7 +455,7 @@ impl Journal {
             None => StorageError::Unwritten(io::Error::other("its thread panicked")),
         };
 
-        // A failed write cannot be repeated, because the kernel may have dropped the data.
+        // A defective disk may have lost earlier data, too.
         self.state = State::Broken;
         Poll::Ready(Err(error))
     }
@@ -434,6 +485,7 @@ mod tests {
         testing::{local, soon},
     };
     use roundelay_core::multicast::Line;
+    use std::time::Duration;
     use tempfile::{TempDir, tempdir};
 
     fn builder() -> Builder {

@@ -348,6 +348,7 @@ impl Executor {
         self.flush_jobs();
         self.links.flush();
         self.shared.progress.publish(self.machine.stack());
+        self.announce_full_members();
         self.wake_application();
     }
 }
@@ -492,6 +493,11 @@ impl Executor {
                 fitness::resting(unfitness.cause, probation)
             }
             disk::Event::Recovered => fitness::RECOVERED.into(),
+            disk::Event::Full => fitness::FULL.into(),
+            disk::Event::HasRoom => fitness::HAS_ROOM.into(),
+            disk::Event::FullMember(member) => {
+                fitness::unfit_member(Cause::FullDisk, &self.shared.name_of(member))
+            }
             disk::Event::SlowMember(member) => {
                 fitness::unfit_member(Cause::SlowDisk, &self.shared.name_of(member))
             }
@@ -597,6 +603,14 @@ impl Executor {
 
         let wants = self.stack().wants_to_yield(self.now);
         self.shared.wants_to_yield.send_if_modified(|old| std::mem::replace(old, wants) != wants);
+    }
+
+    fn announce_full_members(&mut self) {
+        let names = self.stack().full_members(self.now);
+        if *self.shared.full_members.borrow() != names {
+            self.application.emit(&Event::Link(fitness::full_members(&names)));
+            self.shared.full_members.send_replace(names);
+        }
     }
 
     fn announce_values(&self) {

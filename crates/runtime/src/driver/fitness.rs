@@ -1,9 +1,23 @@
 //! The log lines about the fitness of nodes (V15).
 
-use roundelay_core::{disk::SLOW, fitness::Cause};
+use roundelay_core::{Name, disk::SLOW, fitness::Cause};
 use std::time::Duration;
 
 pub(super) const RECOVERED: &str = "this machine is fit to vote again";
+pub(super) const FULL: &str = "warning: the disk of the data directory is full; free some space. \
+    The agent keeps its locks meanwhile, and needs no restart";
+pub(super) const HAS_ROOM: &str = "the disk of the data directory has room again";
+
+pub(super) fn full_members(names: &[Name]) -> String {
+    if names.is_empty() {
+        return "no full disk holds back ordered messages any more".into();
+    }
+
+    let names = names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+    format!(
+        "warning: the group refuses ordered messages, because the disk is full on {names}; free some space there"
+    )
+}
 
 pub(super) fn stalling() -> String {
     let symptom = symptom(Cause::Stalls, "this machine");
@@ -30,6 +44,7 @@ fn symptom(cause: Cause, machine: &str) -> String {
             format!("the disk of {machine} needs more than {slow} s for a small write")
         }
         Cause::CannotSave => format!("{machine} cannot save to its data directory"),
+        Cause::FullDisk => format!("the disk of {machine} is full"),
         Cause::Stalls => format!("{machine} stalls again and again for {slow} s or more"),
         _ => unreachable!("the core has the same version, so all its causes are listed"),
     }

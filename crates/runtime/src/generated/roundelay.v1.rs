@@ -368,7 +368,7 @@ pub struct Holder {
 /// A message about who votes, and who observes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Roles {
-    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "roles::Body", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     pub body: ::core::option::Option<roles::Body>,
 }
 /// Nested message and enum types in `Roles`.
@@ -397,6 +397,9 @@ pub mod roles {
         /// The sender is a member, and cannot save.
         #[prost(message, tag = "8")]
         CannotSave(super::Empty),
+        /// The sender is a member, and says whether its disk is full.
+        #[prost(bool, tag = "9")]
+        FullDisk(bool),
     }
 }
 /// Members that are about to stop, so that their places are open, or that never return.

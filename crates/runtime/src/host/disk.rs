@@ -1,6 +1,6 @@
 //! The steps of a write that depend on the disk. A simulation uses real files, but decides what becomes durable.
 
-use std::{fs::File, io};
+use std::{fs::File, io, path::Path};
 
 /// Makes the content of a file survive a power failure.
 pub fn sync_data(file: &File) -> io::Result<()> {
@@ -15,16 +15,70 @@ pub fn sync_all(file: &File) -> io::Result<()> {
 }
 
 /// Precedes the write of a library that syncs by itself. Only a simulated disk can fail here.
-pub fn begin_write() -> io::Result<()> {
-    return_if_simulated!(process => process.begin_write());
+#[cfg_attr(not(feature = "simulated"), expect(unused_variables, reason = "for the simulation"))]
+pub fn begin_write(path: &Path) -> io::Result<()> {
+    return_if_simulated!(process => process.begin_write(path));
     Ok(())
 }
 
 /// Returns the space that this user can still fill on the disk of a directory.
 #[cfg(unix)]
-pub fn free_bytes(dir: &std::path::Path) -> io::Result<u64> {
+pub fn free_bytes(dir: &Path) -> io::Result<u64> {
     return_if_simulated!(process => Ok(process.free_bytes()));
 
     let space = rustix::fs::statvfs(dir)?;
     Ok(space.f_bavail * space.f_frsize)
+}
+
+/// Returns false if the disk of this path is known to have less free space.
+#[cfg_attr(windows, expect(unused_variables, reason = "only a failed write tells there"))]
+pub fn has_room(path: &Path, bytes: u64) -> bool {
+    return_if_simulated!(process => process.free_bytes() >= bytes);
+
+    // Some file systems report no size at all.
+    #[cfg(unix)]
+    if let Ok(space) = rustix::fs::statvfs(path) {
+        return space.f_blocks == 0 || space.f_bavail.saturating_mul(space.f_frsize) >= bytes;
+    }
+    true
+}
+
+/// Allocates the blocks of a file up to `end`, without changing its length. Returns false if the disk is too full.
+///
+/// Writes up to `end` then succeed on a full disk, until the file is truncated. A separate file that is deleted in need would
+/// not do: the program that has filled the disk could take the space, and blocks that root has used may be for root alone.
+///
+/// Other systems than Linux, and some file systems, allocate nothing. This then only checks the free space.
+pub fn reserve(file: &File, path: &Path, end: u64) -> bool {
+    return_if_simulated!(process => process.reserve(path, end));
+
+    // An attempt that fails would take all remaining space from other programs.
+    let missing = end.saturating_sub(allocated_bytes(file));
+    missing == 0 || (has_room(path, missing) && !allocate(file, end).is_err_and(|it| is_full(&it)))
+}
+
+/// Returns whether an error says that the disk is full, or the quota used up.
+pub fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+fn allocated_bytes(file: &File) -> u64 {
+    #[cfg(unix)]
+    let bytes = |file: std::fs::Metadata| std::os::unix::fs::MetadataExt::blocks(&file) * 512;
+    #[cfg(windows)]
+    let bytes = |file: std::fs::Metadata| file.len();
+
+    file.metadata().map_or(0, bytes)
+}
+
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, end: u64) -> io::Result<()> {
+    use rustix::fs::{FallocateFlags, fallocate};
+
+    Ok(rustix::io::retry_on_intr(|| fallocate(file, FallocateFlags::KEEP_SIZE, 0, end))?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(_: &File, _: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }

@@ -11,6 +11,7 @@ use std::{
     io,
     net::{IpAddr, SocketAddr},
     num::NonZeroUsize,
+    path::Path,
     process::Command,
     sync::Arc,
     task::{Context, Poll},
@@ -38,9 +39,10 @@ pub trait Process: Send + Sync {
 
     /// Returns how long the next piece of work on another thread takes.
     fn disk_delay(&self) -> Duration;
-    fn begin_write(&self) -> io::Result<()>;
+    fn begin_write(&self, path: &Path) -> io::Result<()>;
     fn sync(&self, file: &File) -> io::Result<()>;
     fn free_bytes(&self) -> u64;
+    fn reserve(&self, path: &Path, end: u64) -> bool;
 
     fn host_name(&self) -> String;
     fn boot_id(&self) -> String;

@@ -1,17 +1,20 @@
 //! The libraries of the feature `disk`: redb keeps the record, the holds and the values, and postcard encodes the entries of the log.
 
+mod reserving;
+
 pub(super) use redb::Database;
 
 use super::{
-    Phases, Result, StorageError,
+    Phases, Result, StorageError, failed,
     holds::{Row, RowChanges},
 };
 use crate::host::disk;
 use redb::{
     ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction,
 };
+use reserving::ReservingFile;
 use roundelay_core::multicast::LogEntry;
-use std::{io, path::Path};
+use std::{fs::File, io, path::Path};
 
 type Rows = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
@@ -34,6 +37,20 @@ pub(super) fn create(path: &Path, record: Option<&[u8]>) -> Result<()> {
 
 pub(super) fn open(path: &Path) -> Result<Database> {
     settings().open(path).map_err(|error| explain(error.into(), "open", path))
+}
+
+/// Opens a file that has to take further changes when the disk is full.
+pub(super) fn open_with_reserve(path: &Path) -> Result<Database> {
+    let file = File::options().read(true).write(true).open(path).map_err(failed("open", path))?;
+    let bytes = file.metadata().map_err(failed("open", path))?.len();
+    // An empty file is damaged, but redb would take it for a new one below.
+    if bytes == 0 {
+        return open(path);
+    }
+
+    let file = ReservingFile::new(file, path, bytes);
+    let opened = file.and_then(|file| settings().create_with_backend(file));
+    opened.map_err(|error| explain(error.into(), "open", path))
 }
 
 pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
@@ -66,7 +83,7 @@ pub(super) fn write(
         let removed = holds.removed.iter().map(|key| (&key[..], None));
         change_rows(transaction, HOLDS, written.chain(removed))
     };
-    commit(database, phases, change).map_err(|error| explain(error, "write", path))
+    commit(database, path, phases, change).map_err(|error| explain(error, "write", path))
 }
 
 /// Decodes one row at a time, so that the values are never in memory twice.
@@ -84,7 +101,7 @@ pub(super) fn write_values<'a>(
     path: &Path,
     rows: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
 ) -> Result<()> {
-    commit(database, Phases::Two, |transaction| change_rows(transaction, VALUES, rows))
+    commit(database, path, Phases::Two, |transaction| change_rows(transaction, VALUES, rows))
         .map_err(|error| explain(error, "write", path))
 }
 
@@ -125,10 +142,11 @@ fn get_rows<T>(
 /// Makes all changes in one transaction, which redb syncs to disk.
 fn commit(
     database: &Database,
+    path: &Path,
     phases: Phases,
     change: impl FnOnce(&WriteTransaction) -> std::result::Result<(), redb::Error>,
 ) -> std::result::Result<(), redb::Error> {
-    disk::begin_write()?;
+    disk::begin_write(path)?;
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(phases == Phases::Two);
 

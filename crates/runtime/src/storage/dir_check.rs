@@ -1,11 +1,16 @@
 //! Notices that the data directory of a running node, or one of its files, was moved, deleted or replaced.
 //!
 //! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
+//!
+//! The same thread notices a full disk, which an idle node would not.
 
 use super::{OPEN_FILES, REPLACED_FILES, Result, StorageError, log::Log};
 use crate::{
     bounded_queue::DriverWaker,
-    host::worker::{Work, Worker},
+    host::{
+        disk,
+        worker::{Work, Worker},
+    },
     os::identify,
     sync::lock,
 };
@@ -13,13 +18,18 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::sync::oneshot;
 
 /// How often a thread checks whether the data directory is still there.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A disk with less free space counts as full.
+const FREE_BYTES_MIN: u64 = 1 << 20;
 
 const REMEDY: &str = "move them back if you can, and restart the program. Without the whole directory, it joins its group as a new member";
 
@@ -35,6 +45,7 @@ pub(crate) struct DirCheck {
 /// The periodic checks, which end when this is dropped.
 pub(crate) struct DirWatch {
     lost: oneshot::Receiver<StorageError>,
+    is_full: Arc<AtomicBool>,
     _thread: Worker<()>,
 }
 
@@ -44,6 +55,7 @@ struct Watcher {
     driver: DriverWaker,
     report: Option<oneshot::Sender<StorageError>>,
     was_lost: bool,
+    is_full: Arc<AtomicBool>,
 }
 
 /// Device and inode. No other file has them while this one is open.
@@ -57,8 +69,15 @@ impl DirCheck {
     /// Checks the files on a thread, because a disk may be slow. If they are lost, the thread wakes the driver.
     pub(crate) fn watch(self, driver: DriverWaker) -> io::Result<DirWatch> {
         let (report, lost) = oneshot::channel();
-        let watcher = Watcher { files: self, driver, report: Some(report), was_lost: false };
-        Ok(DirWatch { lost, _thread: Worker::start("roundelay-dir", watcher)? })
+        let is_full = Arc::default();
+        let watcher = Watcher {
+            files: self,
+            driver,
+            report: Some(report),
+            was_lost: false,
+            is_full: Arc::clone(&is_full),
+        };
+        Ok(DirWatch { lost, is_full, _thread: Worker::start("roundelay-dir", watcher)? })
     }
 
     /// Returns an error if a file that an earlier check has found is gone, or if an open one was replaced.
@@ -89,6 +108,10 @@ impl DirWatch {
     pub(crate) fn take_loss(&mut self) -> Option<StorageError> {
         self.lost.try_recv().ok()
     }
+
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.is_full.load(Ordering::Relaxed)
+    }
 }
 
 impl Work for Watcher {
@@ -97,6 +120,11 @@ impl Work for Watcher {
     fn turn(&mut self, _: impl Iterator<Item = ()>, is_last: bool) {
         if is_last || self.report.is_none() {
             return;
+        }
+
+        let is_full = !disk::has_room(&self.files.dir, FREE_BYTES_MIN);
+        if self.is_full.swap(is_full, Ordering::Relaxed) != is_full {
+            self.driver.wake();
         }
 
         match self.files.check() {

@@ -9,6 +9,9 @@
 //!
 //! A full file ends with an empty batch, the *seal*, and a new file follows. The name of a file
 //! contains the number of its first entry. A file is deleted once none of its entries is needed.
+//!
+//! The newest file has blocks beyond its end, the *reserve*. If the disk has no room for the next file, the log continues
+//! there. If even that is used up, a batch stays unwritten, and can be repeated.
 
 mod batch;
 mod format;
@@ -39,11 +42,17 @@ use tail::Tail;
 
 /// A file of more than this many bytes is full.
 const FILE_BYTES: u64 = 8 << 20;
+/// The room that a full file still has, for the messages that are under way when the disk fills.
+const RESERVE_BYTES: u64 = 16 << 20;
+/// The room for the entries of views, if the disk cannot spare more.
+const RESERVE_BYTES_MIN: u64 = 1 << 20;
 /// The file names have the number of their first entry between these two.
 const NAME_PREFIX: &str = "order-";
 const NAME_SUFFIX: &str = ".log";
 /// The extension of a file that is not complete.
 const UNFINISHED: &str = "log.new";
+
+const HAS_FILE: &str = "an open log has a file";
 
 #[derive(Debug)]
 pub(crate) struct Log {
@@ -52,10 +61,27 @@ pub(crate) struct Log {
     files: VecDeque<u64>,
     /// The newest file, and its size.
     last: Option<(File, u64)>,
+    /// The file that follows a full one, until its first entry gives it a name.
+    next: Option<File>,
+    room: Room,
+    /// The last entry that this instance has made durable.
+    written: u64,
     /// The labels of the entries that were read at the start, until the driver takes them.
     labels: Vec<Label>,
     /// Keeps the directory locked as long as this may write.
     _lock: Option<Arc<DirLock>>,
+}
+
+/// The room for further entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Room {
+    /// The log has not asked for any. An observer may never write.
+    Unknown,
+    Reserved,
+    /// The disk has refused the room, so the log uses up what it has.
+    Short,
+    /// The disk has refused a batch, and may have a part of it.
+    UsedUp,
 }
 
 impl Log {
@@ -67,6 +93,9 @@ impl Log {
             dir: dir.to_owned(),
             files: VecDeque::new(),
             last: None,
+            next: None,
+            room: Room::Unknown,
+            written: 0,
             labels: Vec::new(),
             _lock: None,
         };
@@ -89,6 +118,7 @@ impl Log {
             return Err(damaged(&path, "the newest part is missing"));
         }
 
+        log.make_room()?;
         Ok((log, entries))
     }
 
@@ -101,7 +131,11 @@ impl Log {
 
         // Makes sure that the deleted files cannot reappear after a crash.
         sync(&self.dir)?;
-        self.start_file(1)
+
+        let path = path(&self.dir, 1);
+        self.last = Some((file::create(&path).map_err(failed("create", &path))?, 0));
+        self.files.push_back(1);
+        sync(&self.dir)
     }
 
     /// Creates a log with an entry that marks earlier entries as lost. The file gets its name afterwards,
@@ -113,7 +147,7 @@ impl Log {
         let bytes = batch.finish();
 
         let path = path(&self.dir, 1);
-        let unfinished = path.with_extension(UNFINISHED);
+        let unfinished = self.unfinished();
         let mut file = file::create(&unfinished).map_err(failed("create", &unfinished))?;
         let staged = Staged::write(&mut file, unfinished.clone(), &path, bytes)
             .map_err(failed("write", &unfinished))?;
@@ -137,45 +171,122 @@ impl Log {
         Ok(!files(dir)?.is_empty())
     }
 
-    /// Writes and syncs a batch, deletes obsolete files, and returns the last entry's number.
+    /// Returns whether the disk was too full at the last write.
+    pub(crate) fn lacks_room(&self) -> bool {
+        matches!(self.room, Room::Short | Room::UsedUp)
+    }
+
+    /// Returns the error for a node that does not repeat a batch.
+    pub(crate) fn full_error(&self) -> StorageError {
+        failed("write", &self.newest())(io::ErrorKind::StorageFull.into())
+    }
+
+    /// Writes and syncs a batch, deletes obsolete files, and returns the number of the last durable entry. An empty batch
+    /// only looks for room.
+    ///
+    /// If the disk is too full, the batch keeps its entries. The next write has to get the same batch.
     pub(crate) fn write(&mut self, batch: &mut Batch) -> Result<u64> {
-        if self.needs_new_file() {
-            self.start_file(batch.first)?;
+        // A repetition stays in its file, because the first attempt may have reached the disk.
+        if self.room != Room::UsedUp {
+            self.make_room()?;
+        }
+        if batch.is_empty() {
+            return Ok(self.written);
+        }
+        if let Some(next) = self.next.take() {
+            self.start_file(next, batch.first)?;
         }
 
-        let path = path(&self.dir, *self.files.back().expect("a file was started above"));
-        let (file, bytes) = self.last.as_mut().expect("a file was started above");
+        match self.append(batch.finish()) {
+            Ok(()) if self.room == Room::UsedUp => self.room = Room::Short,
+            Ok(()) => {}
+            Err(error) if disk::is_full(&error) => {
+                self.room = Room::UsedUp;
+                return Ok(self.written);
+            }
+            Err(error) => return Err(failed("write", &self.newest())(error)),
+        }
 
-        let guarded = batch.finish();
-        file.write_all(guarded).map_err(failed("write", &path))?;
-        disk::sync_data(file).map_err(failed("write", &path))?;
-
-        *bytes += guarded.len() as u64;
+        self.written = batch.last;
         batch.bytes.clear();
         self.remove_until(batch.trim)?;
-        Ok(batch.last)
+        Ok(self.written)
     }
 
-    fn needs_new_file(&self) -> bool {
-        self.last.as_ref().is_none_or(|(_, bytes)| *bytes > FILE_BYTES)
-    }
-
-    fn start_file(&mut self, first: u64) -> Result<()> {
-        let new = path(&self.dir, first);
-        let file = file::create(&new).map_err(failed("create", &new))?;
-        sync(&self.dir)?;
-
-        // A file without a seal is the newest one. With a seal, another file must follow.
-        if let Some((mut old, _)) = self.last.take()
-            && let Some(old_first) = self.files.back()
-        {
-            let sealed = old.write_all(&header(&[])).and_then(|()| disk::sync_data(&old));
-            sealed.map_err(failed("write", &path(&self.dir, *old_first)))?;
+    /// A repetition writes the same bytes to the same place. So it does not matter which of them the kernel has dropped,
+    /// and a crash still finds only one incomplete batch.
+    fn append(&mut self, batch: &[u8]) -> io::Result<()> {
+        let (file, bytes) = self.last.as_mut().expect(HAS_FILE);
+        if self.room == Room::UsedUp {
+            file.seek(SeekFrom::Start(*bytes))?;
         }
 
-        self.last = Some((file, 0));
+        file.write_all(batch)?;
+        disk::sync_data(file)?;
+        *bytes += batch.len() as u64;
+        Ok(())
+    }
+
+    /// Reserves room in the newest file, or in the next one if that is full.
+    fn make_room(&mut self) -> Result<()> {
+        let bytes = self.last.as_ref().expect(HAS_FILE).1;
+        let is_reserved = if bytes > FILE_BYTES {
+            self.prepare_next()?
+        } else {
+            self.room == Room::Reserved || self.reserve(FILE_BYTES + RESERVE_BYTES)
+        };
+
+        if !is_reserved {
+            self.reserve(bytes + RESERVE_BYTES_MIN);
+        }
+        self.room = if is_reserved { Room::Reserved } else { Room::Short };
+        Ok(())
+    }
+
+    fn reserve(&self, end: u64) -> bool {
+        disk::reserve(&self.last.as_ref().expect(HAS_FILE).0, &self.newest(), end)
+    }
+
+    /// Creates the next file with its reserve. Returns false if the disk is too full.
+    fn prepare_next(&mut self) -> Result<bool> {
+        if self.next.is_some() {
+            return Ok(true);
+        }
+
+        let path = self.unfinished();
+        let file = match file::create(&path) {
+            Err(error) if disk::is_full(&error) => return Ok(false),
+            created => created.map_err(failed("create", &path))?,
+        };
+
+        if disk::reserve(&file, &path, FILE_BYTES + RESERVE_BYTES) {
+            self.next = Some(file);
+        } else {
+            fs::remove_file(&path).map_err(failed("remove", &path))?;
+        }
+        Ok(self.next.is_some())
+    }
+
+    /// Continues in the next file, which begins with the entry `first`.
+    fn start_file(&mut self, next: File, first: u64) -> Result<()> {
+        let new = path(&self.dir, first);
+        file::rename(&self.unfinished(), &new).map_err(failed("create", &new))?;
+
+        // A file without a seal is the newest one. With a seal, another file must follow.
+        let (old, bytes) = self.last.replace((next, 0)).expect(HAS_FILE);
+        seal(old, bytes).map_err(failed("write", &self.newest()))?;
+
         self.files.push_back(first);
         Ok(())
+    }
+
+    fn newest(&self) -> PathBuf {
+        path(&self.dir, *self.files.back().expect(HAS_FILE))
+    }
+
+    /// The name is always the same, so that crashes leave at most one such file.
+    fn unfinished(&self) -> PathBuf {
+        path(&self.dir, 1).with_extension(UNFINISHED)
     }
 
     /// Deletes the files that only contain entries up to this number. The newest file always stays.
@@ -258,11 +369,22 @@ impl Log {
     }
 }
 
+/// Ends a file of this length, and frees its reserve.
+fn seal(mut file: File, bytes: u64) -> io::Result<()> {
+    let seal = header(&[]);
+    file.write_all(&seal)?;
+    file.set_len(bytes + seal.len() as u64)?;
+    disk::sync_data(&file)
+}
+
 /// Removes an incomplete batch, and writes the last complete one again. The kernel may have kept it in memory although
 /// the disk had rejected it.
 fn repair(path: &Path, bytes: &[u8], last: Range<usize>) -> io::Result<File> {
     let mut file = File::options().write(true).open(path)?;
-    file.set_len(last.end as u64)?;
+    // A truncation frees the reserve, even if the length stays.
+    if last.end < bytes.len() {
+        file.set_len(last.end as u64)?;
+    }
 
     file.seek(SeekFrom::Start(last.start as u64))?;
     file.write_all(&bytes[last])?;

@@ -22,6 +22,7 @@ pub(super) fn from_roles(message: &Message) -> v1::Roles {
         Message::Retired(instances) => Body::Retired(from_leavers(instances)),
         Message::Stalled(took) => Body::StalledMs(took.as_millis() as u32),
         Message::CannotSave => Body::CannotSave(v1::Empty {}),
+        Message::FullDisk(is_full) => Body::FullDisk(*is_full),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -40,6 +41,7 @@ pub(super) fn to_roles(message: v1::Roles) -> IfKnown<Message> {
         Body::Retired(leavers) => Message::Retired(to_leavers(&leavers)?),
         Body::StalledMs(ms) => Message::Stalled(Duration::from_millis(ms.into())),
         Body::CannotSave(v1::Empty {}) => Message::CannotSave,
+        Body::FullDisk(is_full) => Message::FullDisk(is_full),
     }))
 }
 

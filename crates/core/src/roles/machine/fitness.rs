@@ -1,18 +1,19 @@
 //! The role of a node that is unfit to vote (V15).
 
-use super::{Cx, Phase, Roles};
+use super::{Cx, Message, Phase, Roles};
 use crate::{
     fitness::{Cause, Handicap},
-    id::NodeId,
+    id::{Name, NodeId},
     time::Time,
 };
+use alloc::vec::Vec;
 
 impl Roles {
     /// Returns whether this cause can cost the node its place. Only a slow disk does so if the node cannot observe.
     pub(crate) fn heeds(&self, cause: Cause) -> bool {
         match cause {
             Cause::SlowDisk => true,
-            Cause::CannotSave => self.me.is_automatic(),
+            Cause::CannotSave | Cause::FullDisk => self.me.is_automatic(),
             Cause::Stalls => {
                 self.me.is_automatic() && self.plan().is_some_and(|plan| plan.survives_restart())
             }
@@ -31,10 +32,12 @@ impl Roles {
 
     /// Takes the handicap of a node that rests. Returns whether it does without a place.
     pub(crate) fn rests(&mut self, handicap: Option<Handicap>, now: Time) -> bool {
+        let me = self.me.name.id();
         let would_report = |member| self.spreading.is_linked(member);
         let helps = |own| {
             let staying = self.plan().map(|plan| self.spreading.leavers.staying(plan));
-            staying.is_none_or(|staying| self.rest.helps(own, &staying.voters, would_report, now))
+            staying
+                .is_none_or(|staying| self.rest.helps(me, own, &staying.voters, would_report, now))
         };
 
         self.rest.is_active = handicap.filter(|it| self.heeds(it.cause)).is_some_and(helps);
@@ -49,11 +52,28 @@ impl Roles {
         }
     }
 
+    pub(crate) fn announce_disk(&self, is_full: bool, cx: &mut Cx<'_>) {
+        self.spreading.send_to_all(Message::FullDisk(is_full), cx);
+    }
+
+    pub(crate) fn note_own_disk(&mut self, is_full: bool, now: Time) {
+        self.rest.on_disk_report(self.me.name.id(), is_full, now);
+    }
+
+    /// Returns the members with full disks that keep their places. An observer leaves that judgement to its member.
+    pub(crate) fn full_members(&self, now: Time) -> Vec<Name> {
+        let matters = self.rest.knows_full_disk(now) && !self.observes;
+        let Some(plan) = self.plan().filter(|_| matters) else { return Vec::new() };
+
+        let staying = self.spreading.leavers.staying(plan).voters;
+        self.rest.full_members(plan, &staying, now)
+    }
+
     pub(crate) fn reported_cause(&self, member: NodeId, now: Time) -> Option<Cause> {
         self.rest.reported(member, now).map(|handicap| handicap.cause)
     }
 
-    /// Lets a member that stalls send its clients to other members, or serve them again.
+    /// Lets a member that stalls or has a full disk send its clients to other members, or serve them again.
     ///
     /// Suppose A observes first, and dials B afterwards. Each round trip can cost it a stall, or a firewall drops the call.
     /// Its holds would expire meanwhile. So A begins to yield only when it has a member.
@@ -72,7 +92,7 @@ impl Roles {
         self.phase == Phase::Yielding
     }
 
-    /// Returns whether this member may give up its place for its stalls. One that is about to stop goes anyway.
+    /// Returns whether this member may give up its place as unfit. One that is about to stop goes anyway.
     pub(crate) fn can_be_spared(&self, now: Time) -> bool {
         let Some(plan) = self.plan() else { return false };
 

@@ -17,7 +17,7 @@ const BLOCK_BYTES: usize = 4096;
 
 pub(super) struct SpeedTest {
     path: PathBuf,
-    writer: Writer<(PathBuf, Instant), (Duration, bool)>,
+    writer: Writer<(PathBuf, Instant), (Duration, io::Result<()>)>,
 }
 
 impl SpeedTest {
@@ -29,15 +29,15 @@ impl SpeedTest {
         self.writer.write((self.path.clone(), Instant::now()));
     }
 
-    /// Returns the duration of the write, and whether it has succeeded.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Duration, bool)> {
+    /// Returns the duration of the write, and its result.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Duration, io::Result<()>)> {
         ready!(self.writer.poll(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 }
 
-fn run((path, began): (PathBuf, Instant)) -> (Duration, bool) {
-    let is_ok = write_block(&path).is_ok();
-    (began.elapsed(), is_ok)
+fn run((path, began): (PathBuf, Instant)) -> (Duration, io::Result<()>) {
+    let written = write_block(&path);
+    (began.elapsed(), written)
 }
 
 /// Saves a change that needs space, and leaves the file empty.

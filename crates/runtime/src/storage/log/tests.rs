@@ -48,7 +48,7 @@ impl Log {
     /// Simulates a full disk.
     #[cfg(target_os = "linux")]
     pub(crate) fn fill(&mut self) {
-        self.last = Some((File::options().write(true).open("/dev/full").unwrap(), 0));
+        self.last.as_mut().unwrap().0 = File::options().write(true).open("/dev/full").unwrap();
     }
 }
 
@@ -337,4 +337,28 @@ fn unneeded_log_files_are_deleted() {
 
     assert_eq!(files(dir.0.path()).unwrap(), before[2..]);
     assert_eq!(dir.numbers(), (before[2]..=41).collect::<Vec<_>>());
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn refused_batch_is_not_confirmed_until_it_is_repeated() {
+    let dir = Dir::new();
+    let (mut log, _) = dir.open().unwrap();
+    write(&mut log, &[entry(2, 10)]).unwrap();
+
+    let mut batch = Batch::default();
+    batch.push(&entry(3, 5000));
+    let mut real = log.last.as_ref().unwrap().0.try_clone().unwrap();
+    log.fill();
+    assert_eq!(log.write(&mut batch).unwrap(), 2);
+    assert!(log.lacks_room());
+
+    // The disk had taken a part of the batch.
+    real.write_all(&batch.finish()[..2000]).unwrap();
+    log.last.as_mut().unwrap().0 = real;
+    assert_eq!(log.write(&mut batch).unwrap(), 3);
+
+    write(&mut log, &[entry(4, 10)]).unwrap();
+    assert!(!log.lacks_room());
+    assert_eq!(dir.numbers(), [1, 2, 3, 4]);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 impl Random {
     pub(super) fn roles(&mut self) -> roles::Message {
-        match self.below(8) {
+        match self.below(9) {
             0 => return roles::Message::Zone(self.name()),
             1 => {
                 return roles::Message::Leaving(
@@ -22,6 +22,7 @@ impl Random {
             }
             5 => return roles::Message::Stalled(Duration::from_millis(self.below(9000) as u64)),
             6 => return roles::Message::CannotSave,
+            7 => return roles::Message::FullDisk(self.below(2) == 0),
             _ => {}
         }
 
