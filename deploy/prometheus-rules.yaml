@@ -75,8 +75,8 @@ groups:
         annotations:
           summary: The data directory of {{ $labels.instance }} has less than 64 MiB left
           description: >-
-            On a full disk, the agent exits at the next change of its members, its holds or its durable messages. Until then, it
-            confirms no changes of values. Pauses and results of jobs fail if half of the members cannot save them. Free some space.
+            A full disk costs the machine its vote. If half of the members have full disks, ordered messages, changes of values
+            and results of jobs fail. Free some space.
       # These findings concern one machine. RoundelayProblem covers all other checks.
       - alert: RoundelayFinding
         expr: sum without (severity) (roundelay_findings{check=~"disk|lock|network|subscriber|values"}) > 0

@@ -349,7 +349,6 @@ impl Fleet {
     pub(crate) fn fill_disk(&mut self, at: usize) {
         self.impair(at, "full disk", Impairment::FullDisk);
         self.hosts[at].machine.disk().is_full = true;
-        self.expect_failure(at);
     }
 
     /// Allows the running agent to end with an error.

@@ -5,6 +5,7 @@ mod call_limits;
 mod doctor;
 mod durations;
 mod force;
+mod full_disks;
 mod holds;
 mod identity;
 mod jobs;

@@ -77,6 +77,8 @@ pub enum Message {
     Stalled(Duration),
     /// The sender is a member, and cannot save (V15).
     CannotSave,
+    /// The sender is a member, and says whether its disk is full (V15).
+    FullDisk(bool),
 }
 
 /// The timers of roles.

@@ -29,6 +29,7 @@ use crate::{
     branch::Branch,
     change,
     detector::{self, Detector},
+    fitness::Cause,
     gossip::{self, Gossip},
     holders,
     holds::{self, Holds},
@@ -545,8 +546,11 @@ impl Stack {
             (Command::Recover { dead, fence_above }, _) => self.on_recover(&dead, fence_above, cx),
             (Command::SendAll(sends), _) => self.on_sends(sends, cx),
             (Command::HasDisk, _) => self.on_disk_found(cx),
-            (Command::DiskTested(took), _) => self.on_disk_tested(took, true, cx),
-            (Command::DiskFailed(took), _) => self.on_disk_tested(took, false, cx),
+            (Command::DiskTested(took), _) => self.on_disk_tested(took, None, cx),
+            (Command::DiskFailed(took), _) => {
+                self.on_disk_tested(took, Some(Cause::CannotSave), cx)
+            }
+            (Command::DiskFull(took), _) => self.on_disk_tested(took, Some(Cause::FullDisk), cx),
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),

@@ -188,6 +188,14 @@ impl Builder {
         self
     }
 
+    /// Keeps the node running when its disk is full. The applications of all members have to heed [`Node::full_members`].
+    #[doc(hidden)]
+    #[cfg(feature = "disk")]
+    pub fn wait_for_room(mut self) -> Self {
+        self.options.waits_for_room = true;
+        self
+    }
+
     /// Lets members catch up from a snapshot, for applications that derive a state from the total order. Set this on
     /// all members.
     ///

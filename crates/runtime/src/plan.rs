@@ -49,6 +49,7 @@ pub(crate) struct Options {
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) check_join: Option<Vec<String>>,
     pub(crate) durable: bool,
+    pub(crate) waits_for_room: bool,
     pub(crate) snapshots: bool,
     pub(crate) is_throwaway: bool,
     pub(crate) evict_slow: Option<Duration>,

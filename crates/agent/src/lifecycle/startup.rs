@@ -143,7 +143,7 @@ impl Startup {
             connections_max: Capacity::of_process().links,
             ..Limits::default()
         };
-        let builder = builder.limits(limits).check_join(self.listing.joins.clone());
+        let builder = builder.limits(limits).wait_for_room().check_join(self.listing.joins.clone());
         let builder = builder.gossip(Gossip::join(self.contacts()));
         with_data_dir(with_record(builder, self.record.as_deref()), args.data_dir.clone())
     }

@@ -19,6 +19,7 @@ mod data_dir;
 mod demo;
 mod durable;
 mod force;
+mod full_disk;
 mod gossip;
 mod harness;
 mod holds;

@@ -177,6 +177,8 @@ pub enum Command {
     Stalled(Duration),
     /// Like [`Command::Start`]. If this node lists only itself, the fences of its group exceed this one.
     StartAbove(u64),
+    /// Like [`Command::DiskTested`], if the disk is full, and the node goes on in the room that it has reserved.
+    DiskFull(Duration),
 }
 
 /// An event for the application.

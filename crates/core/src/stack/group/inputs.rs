@@ -88,6 +88,7 @@ impl Group {
             | Command::SendAll(_)
             | Command::DiskTested(_)
             | Command::DiskFailed(_)
+            | Command::DiskFull(_)
             | Command::Stalled(_)
             | Command::Leave => {}
         }
