@@ -44,7 +44,9 @@ pub use machine::Roles;
 pub(crate) use machine::{Action, Standing};
 pub(crate) use places::Places;
 pub use plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter};
-pub use storage::{Storage, automatic, fixed, lacks_log, storage_of};
+pub use storage::{
+    Storage, automatic, declared_storage, fixed, fixed_with_storage, lacks_log, storage_of,
+};
 pub(crate) use storage::{can_witness, lacks_disk};
 
 use crate::id::{InstanceId, Name};

@@ -5,6 +5,7 @@ mod fleet;
 mod monitor;
 mod peers;
 mod stop_limit;
+pub mod storage;
 mod timer;
 
 pub use event_loop::Program;

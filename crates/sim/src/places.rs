@@ -14,15 +14,18 @@ pub(crate) fn count(plan: &Plan) -> usize {
     plan.size.unwrap_or(MEMBERS_MAX).max(fixed + 1)
 }
 
-/// Whether an instance is automatic, and fewer than half of the automatic places have better storage. A free place
-/// counts like the member with the least.
+/// Whether an instance is automatic, and stores enough. It does if no member stores more, and does not if all do.
+/// Otherwise, at most half of the members and the absent ones may store more.
 pub(crate) fn suit(plan: &Plan, instance: InstanceId) -> bool {
     let Some(own) = storage_of(instance) else { return false };
 
-    let taken = storages(plan).count();
-    let free = count(plan).saturating_sub(plan.voters.len());
-    let better = storages(plan).filter(|storage| *storage > own).count();
-    taken == 0 || (better < taken && 2 * better < taken + free)
+    let is_better = |storage: Storage| storage > own;
+    let absent = plan.absent.members.iter().filter_map(|voter| storage_of(voter.instance));
+    let (better, others): (Vec<_>, Vec<_>) =
+        storages(plan).chain(absent).partition(|storage| is_better(*storage));
+
+    !storages(plan).any(is_better)
+        || (!storages(plan).all(is_better) && better.len() <= others.len())
 }
 
 fn storages(plan: &Plan) -> impl Iterator<Item = Storage> {

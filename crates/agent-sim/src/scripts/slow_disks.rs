@@ -144,9 +144,9 @@ fn equally_slow_members_return_after_a_restart() {
 }
 
 #[test]
-fn member_with_less_storage_gets_its_place_back() {
-    before_start(Setup { storage: Storage::Durable, ..Setup::of(3) }, |fleet| {
-        fleet.set_storage(2, Storage::DataDir);
+fn member_with_less_storage_than_one_other_gets_its_place_back() {
+    before_start(Setup::of(3), |fleet| {
+        fleet.set_storage(0, Storage::Durable);
         fleet.start_all(&[0, 1, 2]);
         let view = fleet.view(0);
 

@@ -35,7 +35,11 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     let causes = Causes::find(&evidence);
     let lines_max = is_brief.then_some(LINES_MAX);
 
-    let mut findings = causes.leading_findings();
+    // The usual remedies for an agent outside of its group are wrong if the group refuses it.
+    let mut findings = match facts.refusal.clone() {
+        Some(refusal) => vec![finding(Check::Group, &status.node, Err(refusal))],
+        None => causes.leading_findings(),
+    };
     findings.extend(nodes::other_groups(status, &examined.failed_links));
 
     let check_node = |node| Some(causes.explain_node(node, nodes::check(node, &evidence)?));
@@ -45,6 +49,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     findings.extend(if is_brief { nodes::condense(others) } else { others });
     findings.extend(nodes::absent(&evidence));
     findings.extend(fleet::check(list).map(|finding| causes.explain_size(finding)));
+    findings.extend(facts.weak_members.as_ref().map(|(best, names)| fleet::weakened(*best, names)));
 
     let answers: Vec<&Probe> = evidence.answers().collect();
     let certificate = certificate(examined.certificate.as_ref(), wall_time());

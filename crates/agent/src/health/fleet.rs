@@ -1,7 +1,10 @@
 //! Checks that the group has the right members: enough of them, in several zones, and with successors.
 
 use super::finding::Check;
-use roundelay::core::roles::SIZE_DEFAULT;
+use roundelay::{
+    Name,
+    roles::{SIZE_DEFAULT, Storage},
+};
 use roundelay_client::{
     api::{
         majority::spare_members,
@@ -9,7 +12,10 @@ use roundelay_client::{
     },
     description::{Description, observed},
 };
-use roundelay_program::output::{counted, first_names};
+use roundelay_program::{
+    node::storage::settings_below,
+    output::{counted, first_names},
+};
 use std::collections::BTreeMap;
 
 /// A group is designed for up to this many members.
@@ -79,22 +85,43 @@ fn too_many(size: v1::GroupSize, nodes: &[v1::Member]) -> Option<Finding> {
     Some(warning(Check::Size, observed(text).with_remedy(remedy)))
 }
 
-fn storage(nodes: &[v1::Member]) -> Option<Finding> {
-    let (flag, names) = lacking_storage(nodes)?;
+/// Warns of members that store less than the `best` one.
+pub(super) fn weakened(best: Storage, names: &[Name]) -> Finding {
+    let names: Vec<&str> = names.iter().map(Name::as_str).collect();
     let text = format!(
-        "{} cannot be promoted without {flag}, which the members have: {}",
-        counted(names.len(), "observer"),
+        "a power failure can lose data, because not all members have {}: {}",
+        flag_for(best),
         first_names(&names)
     );
-    let remedy = "Add that flag, or --observer if they should never vote";
+    let remedy = format!("Start these without {}", settings_below(best));
+    warning(Check::Storage, observed(text).with_remedy(remedy))
+}
+
+fn storage(nodes: &[v1::Member]) -> Option<Finding> {
+    let (needed, names) = lacking_storage(nodes)?;
+    let text = format!(
+        "{} cannot be promoted without {}, which the members have: {}",
+        counted(names.len(), "observer"),
+        flag_for(needed),
+        first_names(&names)
+    );
+    let remedy = format!(
+        "Start these without {}, or with --observer if they should never vote",
+        settings_below(needed)
+    );
     Some(warning(Check::Storage, observed(text).with_remedy(remedy)))
 }
 
-/// The flag that running observers lack, and their names.
-fn lacking_storage(nodes: &[v1::Member]) -> Option<(&'static str, Vec<&str>)> {
-    let needs = [("--data-dir", Promotion::NeedsDataDir), ("--durable", Promotion::NeedsDurable)];
-    let mut needs = needs.into_iter().map(|(flag, need)| (flag, observers(nodes, need)));
+/// The storage that running observers lack, and their names.
+fn lacking_storage(nodes: &[v1::Member]) -> Option<(Storage, Vec<&str>)> {
+    let needs =
+        [(Storage::DataDir, Promotion::NeedsDataDir), (Storage::Durable, Promotion::NeedsDurable)];
+    let mut needs = needs.into_iter().map(|(storage, need)| (storage, observers(nodes, need)));
     needs.find(|(_, names)| !names.is_empty())
+}
+
+fn flag_for(storage: Storage) -> &'static str {
+    if storage == Storage::Durable { "--durable" } else { "--data-dir" }
 }
 
 fn zones(nodes: &[v1::Member]) -> Option<Finding> {

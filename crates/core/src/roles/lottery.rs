@@ -89,8 +89,7 @@ impl Opening {
 impl Candidate<'_> {
     /// Returns how long this observer leaves a free place to better ones, or None if it cannot have the place.
     fn delay(self, plan: &Plan, staying: &Plan) -> Option<Duration> {
-        // The witness had a place with its storage, and would otherwise follow the order forever without one.
-        let has_storage = plan.accepts(self.voter.instance) || plan.has_witness(&self.voter.name);
+        let has_storage = plan.accepts(self.voter.instance);
         if plan.voters.len() <= 1 {
             // The last member may be about to leave.
             let delay = LAST_RESORT_DELAY * u32::from(!has_storage || self.is_firewalled);

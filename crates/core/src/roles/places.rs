@@ -7,7 +7,7 @@ use super::{
     absent::Absent,
     leavers::Leavers,
     plan::{Plan, SIZE_DEFAULT, SIZE_MIN, Voter},
-    storage::{Storage, announces_retirement, lacks_disk, storage_of},
+    storage::{Storage, announces_retirement, declared_storage, lacks_disk, storage_of},
 };
 use crate::{
     branch::Branch,
@@ -58,7 +58,7 @@ impl Places {
 
     /// Returns whether this member may leave the group to a node that joins.
     pub(crate) fn accepts_successor(&self, instance: InstanceId) -> bool {
-        storage_of(instance).is_none_or(|storage| Some(storage) >= self.kept_storage)
+        declared_storage(instance).is_none_or(|storage| Some(storage) >= self.kept_storage)
     }
 
     /// Returns whether a member has to go, so that the view stays on disks.
@@ -73,9 +73,16 @@ impl Places {
         staying: impl Iterator<Item = (&'a Name, InstanceId)>,
         joiners: impl Iterator<Item = (&'a Name, InstanceId)>,
     ) -> impl Iterator<Item = NodeId> {
-        let joiners = joiners.filter(|(_, instance)| self.accepts_successor(*instance));
-        let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
         let staying = self.leavers.staying(&self.next(current, staying));
+
+        // Suppose A and B have logs, and admit C, which has none. A message that only B and C have is confirmed, and
+        // is lost if A and C go on after a power failure. Less storage is only better than the end of the group (R8).
+        let is_last_resort = current.voters.len() == 1 && staying.voters.is_empty();
+        let has_storage =
+            |instance| is_last_resort || current.storage_lacked_by(instance).is_none();
+
+        let joiners = joiners.filter(|(_, it)| has_storage(*it) && self.accepts_successor(*it));
+        let joiners = joiners.map(|(name, instance)| self.voter(name, instance, current)).collect();
         staying.admit(joiners).into_iter().map(|voter| voter.name.id())
     }
 

@@ -2,7 +2,7 @@
 
 use super::{
     absent::Absent,
-    storage::{Storage, lacks_disk, storage_of},
+    storage::{Storage, declared_storage, lacks_disk, storage_of},
 };
 use crate::{
     id::{InstanceId, Name},
@@ -101,21 +101,39 @@ impl Plan {
         self.places().saturating_sub(self.voters.len())
     }
 
-    /// Returns the storage of the group: the best one that half of its automatic members have. Free places count as
-    /// the least storage among them, so that a failure cannot raise it above that of the observers.
+    /// Returns the storage of the group: the best one that a majority of its members have, as far as they declare it.
+    ///
+    /// Absent members count, so that a failure does not raise it above that of the observers. The result is never
+    /// below that of the weakest present member, nor above that of the strongest.
     pub fn storage(&self) -> Option<Storage> {
-        let mut kinds: Vec<Storage> =
-            self.voters.iter().filter_map(|voter| storage_of(voter.instance)).collect();
-        kinds.sort_unstable();
+        let declared = |voter: &Voter| declared_storage(voter.instance);
+        let present = self.voters.iter().filter_map(declared);
+        let least = present.clone().min()?;
+        let most = present.clone().max()?;
 
-        let vacancies = self.vacancies();
-        let middle = usize::midpoint(kinds.len(), vacancies);
-        kinds.get(middle.saturating_sub(vacancies)).copied()
+        let absent = self.absent.members.iter().filter_map(declared);
+        let mut kinds: Vec<Storage> = present.chain(absent).collect();
+        kinds.sort_unstable();
+        Some(kinds[(kinds.len() - 1) / 2].clamp(least, most))
+    }
+
+    /// Returns the storage of the group, if this instance declares less.
+    #[doc(hidden)]
+    pub fn storage_lacked_by(&self, instance: InstanceId) -> Option<Storage> {
+        let own = declared_storage(instance)?;
+        self.storage().filter(|needed| own < *needed)
     }
 
     /// Returns whether this instance can be promoted: it is automatic, and has the storage of the group.
     pub fn accepts(&self, instance: InstanceId) -> bool {
-        storage_of(instance).is_some_and(|storage| Some(storage) >= self.storage())
+        storage_of(instance).is_some() && self.storage_lacked_by(instance).is_none()
+    }
+
+    /// Returns whether this member has to retire for its storage. A majority of the view must remain (R7).
+    pub(super) fn is_weakened_by(&self, member: &Voter) -> bool {
+        let needed = self.storage();
+        let weak = self.voters.iter().filter(|voter| lacks_storage(voter, needed)).count();
+        lacks_storage(member, needed) && 2 * weak < self.voters.len()
     }
 
     /// Returns the member with this name.

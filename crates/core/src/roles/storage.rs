@@ -4,8 +4,8 @@
 
 use crate::{id::InstanceId, rules};
 
-/// The flags of a fixed member without a log.
-const FIXED_WITHOUT_LOG: u8 = 0b001;
+/// The flag of a fixed member. Without any further flag, it says only that the member has no log.
+const FIXED: u8 = 0b001;
 
 /// The rules of version 0.1.5.
 const RETIREMENT_RULES: u8 = 10;
@@ -22,32 +22,48 @@ pub enum Storage {
     Durable,
 }
 
+impl Storage {
+    /// The two upper flags of an instance. The lowest one is set for a fixed member.
+    const fn flags(self) -> u8 {
+        match self {
+            Self::Memory => 0b010,
+            Self::DataDir => 0b100,
+            Self::Durable => 0b110,
+        }
+    }
+}
+
 /// Returns the id for an instance whose role the group decides. Its stack needs an open group and a joined network.
 pub const fn automatic(instance: InstanceId, storage: Storage) -> InstanceId {
-    let flags = match storage {
-        Storage::Memory => 0b010,
-        Storage::DataDir => 0b100,
-        Storage::Durable => 0b110,
-    };
-    rules::with_flags(rules::current(instance), flags)
+    rules::with_flags(rules::current(instance), storage.flags())
+}
+
+/// Returns the id for an instance that always asks for a place, and gets one only if it has the storage of the group.
+pub const fn fixed_with_storage(instance: InstanceId, storage: Storage) -> InstanceId {
+    rules::with_flags(rules::current(instance), storage.flags() | FIXED)
 }
 
 /// Returns the id for an instance that always asks for a place. It says only whether the instance has a log.
 pub const fn fixed(instance: InstanceId, storage: Storage) -> InstanceId {
-    let flags = if matches!(storage, Storage::Durable) { 0 } else { FIXED_WITHOUT_LOG };
+    let flags = if matches!(storage, Storage::Durable) { 0 } else { FIXED };
     rules::with_flags(rules::current(instance), flags)
 }
 
 /// Returns whether an instance is known to have no durable log. A fixed member in a view that version 0.1.3 or an
 /// earlier one has stored does not say.
 pub fn lacks_log(instance: InstanceId) -> bool {
-    rules::flags_of(instance) == FIXED_WITHOUT_LOG
-        || storage_of(instance).is_some_and(|storage| storage < Storage::Durable)
+    rules::flags_of(instance) == FIXED
+        || declared_storage(instance).is_some_and(|storage| storage < Storage::Durable)
 }
 
 /// Returns the storage of an automatic instance, or `None` if the instance has a fixed role.
 pub const fn storage_of(instance: InstanceId) -> Option<Storage> {
-    match rules::flags_of(instance) {
+    if rules::flags_of(instance) & FIXED == 0 { declared_storage(instance) } else { None }
+}
+
+/// Returns the storage of an instance that has declared it: an [`automatic`] one, or one of [`fixed_with_storage`].
+pub const fn declared_storage(instance: InstanceId) -> Option<Storage> {
+    match rules::flags_of(instance) & !FIXED {
         0b010 => Some(Storage::Memory),
         0b100 => Some(Storage::DataDir),
         0b110 => Some(Storage::Durable),
@@ -82,6 +98,17 @@ mod tests {
 
             assert_eq!(rules::known_to(marked), rules::CURRENT);
             assert_eq!(storage_of(rules::current(marked)), Some(storage));
+        }
+    }
+
+    #[test]
+    fn declared_storage_leaves_the_role_fixed() {
+        for storage in [Storage::Memory, Storage::DataDir, Storage::Durable] {
+            let marked = rules::current(fixed_with_storage(InstanceId(7), storage));
+
+            assert_eq!((declared_storage(marked), storage_of(marked)), (Some(storage), None));
+            assert_eq!(lacks_log(marked), storage != Storage::Durable);
+            assert_eq!(declared_storage(fixed(InstanceId(7), storage)), None);
         }
     }
 

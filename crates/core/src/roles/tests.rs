@@ -87,9 +87,29 @@ fn failures_do_not_raise_the_storage() {
     plan.voters.extend((4..7).map(|node| voter(node, 'a', Durable)));
 
     for _ in 0..3 {
-        plan.voters.remove(0);
+        plan.absent.members.push(plan.voters.remove(0));
         assert_eq!(plan.storage(), Some(DataDir));
     }
+}
+
+#[test]
+fn absent_members_do_not_overrule_all_present_ones() {
+    for (present, absent) in [(Durable, DataDir), (DataDir, Durable)] {
+        let mut plan = Plan::new(1, 1, 1, Some(7), [voter(0, 'a', present)].into());
+        plan.absent.members.extend([1, 2].map(|node| voter(node, 'a', absent)));
+        assert_eq!(plan.storage(), Some(present));
+    }
+}
+
+#[test]
+fn weak_member_retires_only_if_a_majority_remains() {
+    let weak = voter(0, 'a', DataDir);
+    let mut plan = Plan::new(1, 1, 1, Some(7), [weak.clone(), voter(1, 'a', Durable)].into());
+    plan.absent.members.push(voter(2, 'a', Durable));
+    assert!(!plan.accepts(weak.instance) && !plan.is_weakened_by(&weak));
+
+    plan.voters.append(&mut plan.absent.members);
+    assert!(plan.is_weakened_by(&weak) && !plan.is_weakened_by(&plan.voters[1]));
 }
 
 /// Returns the value of a view of these voters, all of which joined in this view.

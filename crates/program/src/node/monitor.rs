@@ -3,6 +3,7 @@
 use super::{
     fleet::Fleet,
     peers::{PeerBook, member_names},
+    storage,
     timer::Timer,
 };
 use crate::{
@@ -159,6 +160,9 @@ impl Monitor {
             }
             Event::Out { left: false, .. } => {
                 self.show_outside("the group is already running; joining…").await;
+                if storage::exclusion(&self.node).await.is_some() {
+                    self.on_no_view().await;
+                }
             }
             // A volunteer that is refused keeps working as an observer.
             Event::JoinRefused(JoinRefusal::Full) if node.observes() => {}
@@ -215,6 +219,12 @@ impl Monitor {
         self.output.report(Report::View { number, members, shown }).await;
         if let Some(sentence) = self.new_tolerance(view) {
             self.output.note(sentence).await;
+        }
+        if self.view.is_none()
+            && self.audience == Audience::Agent
+            && let Some(warning) = storage::weakness(&self.node)
+        {
+            self.output.stderr_line(warning).await;
         }
 
         self.is_outside = false;
@@ -344,9 +354,16 @@ impl Monitor {
             self.forget_view();
         }
         // A node without a group always observes, so that is no news.
-        if self.node.brief_status().await.founding.is_some() {
+        if self.node.brief_status().await.founding.is_some() && !self.show_exclusion().await {
             self.output.line(OBSERVES).await;
         }
+    }
+
+    /// Shows that this node stores too little for a place, and returns whether that is so.
+    async fn show_exclusion(&self) -> bool {
+        let Some(why) = storage::exclusion(&self.node).await else { return false };
+        self.output.stderr_line(format!("warning: {why}")).await;
+        true
     }
 
     /// Returns a copy of the timer for [`Monitor::check_fleet`].
@@ -376,7 +393,7 @@ impl Monitor {
     pub(super) async fn on_no_view(&mut self) {
         self.first_view.stop();
         self.book.release(&self.output).await;
-        if self.is_outside {
+        if self.is_outside && !self.show_exclusion().await {
             self.output.line(self.not_admitted()).await;
         }
     }

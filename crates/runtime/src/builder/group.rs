@@ -76,6 +76,7 @@ impl Group {
             order: true,
             open: false,
             automatic: false,
+            declares_storage: false,
             expected: 0,
             expected_names: Vec::new(),
             join_delay: Duration::ZERO,
@@ -88,10 +89,17 @@ impl Group {
     /// Lets the group decide whether this node is a member or an observer: see [`roles`](crate::roles). Default: no,
     /// the node is always a member.
     ///
-    /// This makes the group [open](Self::open), and enables gossip as [`Gossip::join`](crate::Gossip::join) does. An
-    /// observer is only promoted if it stores as much as the members: see [`Storage`](crate::roles::Storage).
+    /// This makes the group [open](Self::open), and enables gossip as [`Gossip::join`](crate::Gossip::join) does. The
+    /// node observes if it stores less than most members: see [`Storage`](crate::roles::Storage).
     pub fn automatic(mut self, automatic: bool) -> Self {
         self.options.automatic = automatic;
+        self
+    }
+
+    /// Lets the group refuse this node if it stores less than the members, although it is not [automatic](Self::automatic).
+    #[doc(hidden)]
+    pub fn declare_storage(mut self) -> Self {
+        self.options.declares_storage = true;
         self
     }
 

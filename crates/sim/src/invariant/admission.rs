@@ -23,7 +23,7 @@ pub(super) struct Admission {
     observers: BTreeMap<Instance, bool>,
     /// The instances that their last plan accepts.
     accepted: BTreeSet<Instance>,
-    /// The instances that their last plan lists. They may ask for that place again, whatever their storage (R4).
+    /// The instances that their last plan lists. They take part, whatever their storage (R4).
     listed: BTreeSet<Instance>,
     /// The instances that have asked to join since they were last in a view. They cannot take that back when they observe.
     joiners: BTreeSet<Instance>,

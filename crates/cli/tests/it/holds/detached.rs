@@ -58,11 +58,12 @@ fn permits_expire_and_unprinted_id_is_released() {
 
 #[test]
 fn long_holds_need_data_directories() {
-    let mut group = Group::joined(1, "");
-    group.join(1, "");
-    group.run(0, "lock deploy --ttl 5s --detach").is_refused("web2");
-    group.run(0, "lock deploy --ttl 1h -- echo ran").is_refused("web2");
-    group.ok(0, "lock deploy --ttl 10s -- true");
+    let mut group = Group::new(2);
+    group.join(0, "--in-memory");
+    group.join(1, "--data-dir $NAME");
+    group.run(1, "lock deploy --ttl 5s --detach").is_refused("web1");
+    group.run(1, "lock deploy --ttl 1h -- echo ran").is_refused("web1");
+    group.wait_ok(1, "lock deploy --ttl 10s -- true");
 }
 
 #[test]

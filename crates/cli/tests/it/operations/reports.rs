@@ -33,16 +33,16 @@ fn wait_members(group: &Group, index: usize, count: usize) -> Value {
 #[test]
 fn any_agent_resizes_the_group() {
     let mut group = fleet(&["--data-dir $NAME", "", "--observer"]);
-    group.wait_output(5, "members", "; needs --data-dir to be promoted");
+    group.wait_output(5, "members", "; needs --durable to be promoted");
     let list = group.json(5, "members");
     let promotions = [3, 4, 5].map(|index| &list["members"][index]["promotion"]);
-    assert_eq!(promotions, ["possible", "needs_data_dir", "never"]);
+    assert_eq!(promotions, ["possible", "needs_durable", "never"]);
     assert_eq!(list["size"], 3);
     group.run(3, "status").prints(0, "the group keeps 3 members; this agent can be promoted");
 
     let report = group.wait_ok(3, "doctor");
     assert_contains(&report, "with a majority; 1 of its 3 members may still fail");
-    assert_contains(&report, "warn   storage: 1 observer cannot be promoted without --data-dir");
+    assert_contains(&report, "warn   storage: 1 observer cannot be promoted without --durable");
 
     for bad in ["2", "65", "-1", "many"] {
         group.run(0, &format!("resize {bad}")).reports(2, "a number of members from 3 to 64");

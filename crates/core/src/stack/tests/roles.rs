@@ -68,13 +68,24 @@ impl Group<Stack> {
 }
 
 #[test]
-fn small_fleet_joins_with_any_storage() {
-    let storage = |i| if i < 4 { Storage::DataDir } else { Storage::Memory };
-    let fleet = fleet_with(7, 1, storage);
+fn small_fleet_joins_at_once() {
+    let fleet = fleet(7, 1);
 
     fleet.check_roles(7);
     let changes_role = |(_, it): &(_, Event)| matches!(it, Event::Roles(roles::Event::Role { .. }));
     assert!(!fleet.events.iter().any(changes_role));
+}
+
+#[test]
+fn joiner_with_less_storage_is_in_no_view() {
+    for seed in 0..10 {
+        let storage = |i| if i < 4 { Storage::DataDir } else { Storage::Memory };
+        let fleet = fleet_with(7, seed, storage);
+
+        fleet.check_roles(4);
+        let has_view = |i| fleet.events_at(i).any(|it| matches!(it, Event::View { .. }));
+        assert!(!(4..7).any(has_view), "seed {seed}");
+    }
 }
 
 #[test]

@@ -196,26 +196,37 @@ fn new_machine_replaces_the_witness() {
 
 #[test]
 fn observing_witness_draws_lots_for_its_place() {
-    for storage_of_others in [Storage::DataDir, Storage::Durable] {
-        let mut fleet = fleet_with(4, 1, |_| storage_of_others);
-        fleet.resize(3);
-        let [first, second, witness] = fleet.members(fleet.voters()[0]).try_into().unwrap();
+    let mut fleet = fleet_with(4, 1, |_| Storage::DataDir);
+    fleet.resize(3);
+    let [first, second, witness] = fleet.members(fleet.voters()[0]).try_into().unwrap();
 
-        // The observer cannot have the place, but tells the witness that the fleet exceeds the view.
-        fleet.set_link(fleet.observers()[0], second, false);
-        fleet.crash(witness);
-        fleet.restart(automatic(witness, 1, 100, Storage::DataDir));
-        for is_linked in [false, true] {
-            fleet.set_link(witness, first, is_linked);
-            fleet.set_link(witness, second, is_linked);
-            fleet.run(800 * MS);
-        }
-        assert!(fleet.node(witness).observes());
-        assert_eq!(fleet.members(first), [first, second], "it may be in a crash loop");
-
-        fleet.run(5000 * MS);
-        assert_eq!(fleet.members(first), [first, second, witness]);
+    // The observer cannot have the place, but tells the witness that the fleet exceeds the view.
+    fleet.set_link(fleet.observers()[0], second, false);
+    fleet.crash(witness);
+    fleet.restart(automatic(witness, 1, 100, Storage::DataDir));
+    for is_linked in [false, true] {
+        fleet.set_link(witness, first, is_linked);
+        fleet.set_link(witness, second, is_linked);
+        fleet.run(800 * MS);
     }
+    assert!(fleet.node(witness).observes());
+    assert_eq!(fleet.members(first), [first, second], "it may be in a crash loop");
+
+    fleet.run(5000 * MS);
+    assert_eq!(fleet.members(first), [first, second, witness]);
+}
+
+#[test]
+fn witness_that_returns_with_less_storage_is_forgotten() {
+    let mut trio = fleet_with(3, 1, |_| Storage::Durable);
+    let [first, second, witness] = trio.members(0).try_into().unwrap();
+    trio.crash(witness);
+    assert_eq!(trio.absent(first), (vec![witness], true));
+
+    trio.restart(automatic(witness, 1, 100, Storage::DataDir));
+    trio.run(10_000 * MS);
+    assert_eq!(trio.members(first), [first, second]);
+    assert_eq!(trio.absent(first), (vec![], false));
 }
 
 #[test]
