@@ -22,6 +22,7 @@ use roundelay::{Credentials, file};
 use std::{
     collections::BTreeSet,
     fs,
+    path::PathBuf,
     rc::Rc,
     sync::{Arc, mpsc},
     time::Duration,
@@ -322,7 +323,11 @@ impl Fleet {
 
     /// Replaces a file in the data directory of a machine.
     pub(crate) fn write_data(&self, at: usize, name: &str, text: &str) {
-        fs::write(self.hosts[at].machine.dir.join("data").join(name), text).unwrap();
+        fs::write(self.data_dir(at).join(name), text).unwrap();
+    }
+
+    pub(crate) fn data_dir(&self, at: usize) -> PathBuf {
+        self.hosts[at].machine.dir.join("data")
     }
 
     pub(crate) fn slow_down_dns(&mut self, delay: Duration) {

@@ -3,6 +3,7 @@
 mod audiences;
 mod call_limits;
 mod doctor;
+mod durable;
 mod durations;
 mod force;
 mod full_disks;

@@ -84,6 +84,7 @@ pub(crate) struct GroupOptions {
     pub(crate) order: bool,
     pub(crate) open: bool,
     pub(crate) automatic: bool,
+    pub(crate) declares_storage: bool,
     pub(crate) expected: usize,
     pub(crate) expected_names: Vec<Name>,
     pub(crate) join_delay: Duration,
@@ -133,6 +134,9 @@ impl Plan {
 
         match &self.group {
             Some(group) if group.options.automatic => roles::automatic(instance, storage),
+            Some(group) if group.options.declares_storage => {
+                roles::fixed_with_storage(instance, storage)
+            }
             Some(_) => roles::fixed(instance, storage),
             None => instance,
         }

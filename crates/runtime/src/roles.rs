@@ -22,7 +22,9 @@ pub use roundelay_core::roles::{
 };
 
 use crate::{error::ForgetError, node::Node, request::Request};
-use roundelay_core::{Name, NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX};
+use roundelay_core::{
+    InstanceId, Name, NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX,
+};
 use std::{sync::Arc, time::Duration};
 
 /// How long a caller waits for the new size. The core gives up a little earlier.
@@ -66,6 +68,13 @@ impl Node {
     pub async fn wait_role(&self, observes: bool) {
         let mut role = self.shared().observes.subscribe();
         role.wait_for(|now| *now == observes).await.expect("this handle keeps the sender");
+    }
+
+    /// Returns the instance of this node, if it is in a joined network.
+    #[doc(hidden)]
+    pub async fn instance(&self) -> Option<InstanceId> {
+        let me = self.name().id();
+        self.inspect(move |core| Some(core.gossip()?.member(me)?.life)).await
     }
 
     /// Returns why this node is unfit to vote, or why it still stays out of the view. Only a node with a data directory

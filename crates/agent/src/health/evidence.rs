@@ -4,7 +4,7 @@ use super::{
     inspector::Inspector,
     probe::{Failure, Fate, Probe},
 };
-use roundelay::{Mismatch, core::view::EPOCH_VIEWS};
+use roundelay::{Mismatch, Name, core::view::EPOCH_VIEWS, roles::Storage};
 use roundelay_client::{
     api::{
         majority::{Standing, Voters, standing},
@@ -38,6 +38,10 @@ pub struct Facts {
     pub subscribers: Vec<(String, Description)>,
     /// The running agents with another protocol number.
     pub mismatches: Vec<Mismatch>,
+    /// Why the group refuses this agent, if it stores too little and cannot observe.
+    pub refusal: Option<Description>,
+    /// The best storage among the members, and the members that have less.
+    pub weak_members: Option<(Storage, Vec<Name>)>,
 }
 
 impl Facts {
@@ -60,6 +64,8 @@ impl Facts {
             stuck: Vec::new(),
             subscribers: Vec::new(),
             mismatches: Vec::new(),
+            refusal: None,
+            weak_members: None,
         }
     }
 }

@@ -243,6 +243,7 @@ impl Startup {
             .trigger(trigger)
             .open(true)
             .automatic(can_observe(args, reached) && !must_be_found && !is_hosted)
+            .declare_storage()
             .avoid(rejoin::given_up())
             .lease(args.lease.time)
             .fences_above(args.fence_above.unwrap_or(0));

@@ -5,6 +5,7 @@ use crate::health::{Depth, Facts, Inspector, causes::explain_job, last_voters, s
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::{self, agent_server::Agent as _};
+use roundelay_program::node::storage;
 use std::ops::Bound;
 use tonic::Request;
 
@@ -68,7 +69,14 @@ impl Service {
         let stuck = calls.sessions.stuck_here().await.into_iter().collect();
         let subscribers = subscribers::check(&calls.messages, &calls.log).await;
 
+        // The plan of a restarted agent lists the earlier instances, whose storage may differ.
+        let is_member = calls.node.view().is_some();
+        let plan = calls.node.plan().filter(|_| is_member || calls.node.observes());
+        let is_joining = !calls.node.observes() && !is_member;
+
         Facts {
+            refusal: storage::exclusion(&calls.node).await.filter(|_| is_joining),
+            weak_members: plan.and_then(|plan| storage::weak_members(&plan)),
             stuck,
             subscribers,
             mismatches: calls.node.mismatches(),
