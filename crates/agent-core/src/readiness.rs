@@ -81,18 +81,18 @@ impl Readiness {
 
     /// Notes a view of the group with this id. Returns whether to ask an earlier member for [`Self::forgotten_for`].
     ///
-    /// `delays_locks` says that the node waits a lease in this view, before it grants a lock that nobody knows.
+    /// A node that `joins` waits for a lease, because it cannot know when a member was last lost.
     pub fn on_view(
         &mut self,
         number: u64,
         lease: Duration,
-        delays_locks: bool,
+        joins: bool,
         group_id: Option<u64>,
         now: Time,
     ) -> bool {
         let leases_end = now + longest_elsewhere(lease);
         let is_first = self.leases_end.replace((number, leases_end)).is_none();
-        self.start_wait.get_or_insert(if delays_locks { leases_end } else { now });
+        self.start_wait.get_or_insert(if joins { leases_end } else { now });
         if !is_first || !self.is_stateless {
             return false;
         }
@@ -115,9 +115,12 @@ impl Readiness {
 
     /// Like [`Self::on_wait_of_member`], for an observer that may be promoted in this group.
     pub fn on_wait_of_group(&mut self, group_id: u64, left: Duration, now: Time) {
-        let end = now + longest_elsewhere(left);
-        self.reported_wait = Some((group_id, end));
-        self.start_wait.get_or_insert(if left.is_zero() { now } else { end });
+        self.reported_wait = Some((group_id, now + longest_elsewhere(left)));
+    }
+
+    /// Notes what is left of the waits at the start of an earlier member, if the locks of this agent depend only on those.
+    pub fn on_start_of_member(&mut self, left: Duration, now: Time) {
+        self.start_wait = self.start_wait.into_iter().chain([now + left]).min();
     }
 
     /// Notes that the own node has lost or regained its majority.

@@ -55,7 +55,7 @@ pub(crate) struct Origin {
     pub(crate) may_monitor: bool,
     /// The reason why the user of a local client is not served.
     pub(crate) user_refusal: Option<Arc<str>>,
-    /// The reason why the client may only make probes, if the agent has no room for it.
+    /// The reason why the client may only make probes, if a later connection may be served.
     pub(crate) surplus: Option<Arc<str>>,
 }
 
@@ -67,6 +67,18 @@ impl Origin {
         user_refusal: None,
         surplus: None,
     };
+}
+
+/// The pools in which a connection may look for room.
+#[derive(Clone, Copy)]
+pub(crate) struct Room {
+    pub(crate) of_clients: bool,
+    /// The reserve for callers with the key.
+    pub(crate) of_members: bool,
+}
+
+impl Room {
+    pub(crate) const LOCAL: Self = Self { of_clients: true, of_members: false };
 }
 
 /// The settings that only `roundelay agent` has.
@@ -126,12 +138,20 @@ impl Admission {
     pub(crate) async fn origin(&self, guest: &Guest) -> io::Result<Origin> {
         let is_at_local_address = self.is_local(guest.remote()?.ip(), guest.local()?.ip());
 
-        let mut user_refusal = None;
+        let mut error = None;
         if is_at_local_address {
-            let checked = self.access.users.check_client(guest.socket()).await;
-            user_refusal = checked.err().map(|error| error.to_string().into());
+            error = self.access.users.check_client(guest.socket()).await.err();
         }
-        Ok(self.rights(is_at_local_address, user_refusal, guest.is_trusted()))
+
+        let user_refusal = error.as_ref().map(|error| error.to_string().into());
+        let mut origin = self.rights(is_at_local_address, user_refusal, guest.is_trusted());
+        // A command that waits for a lock has to outlast a slow user database.
+        if origin.caller == Caller::Unauthenticated
+            && error.is_some_and(|it| it.kind() == io::ErrorKind::ResourceBusy)
+        {
+            origin.surplus.clone_from(&origin.user_refusal);
+        }
+        Ok(origin)
     }
 
     fn is_local(&self, from: IpAddr, to: IpAddr) -> bool {
@@ -194,11 +214,11 @@ impl Admission {
     }
 
     /// Makes room for an authenticated client until the permit is dropped. Fails with the text for a surplus client.
-    pub(crate) fn admit_client(&self, has_key: bool) -> Result<OwnedSemaphorePermit, Arc<str>> {
+    pub(crate) fn admit_client(&self, room: Room) -> Result<OwnedSemaphorePermit, Arc<str>> {
+        let pools =
+            [room.of_clients.then_some(&self.clients), room.of_members.then_some(&self.members)];
         let take = |pool: &Arc<Semaphore>| Arc::clone(pool).try_acquire_owned().ok();
-        if let Some(permit) =
-            take(&self.clients).or_else(|| take(has_key.then_some(&self.members)?))
-        {
+        if let Some(permit) = pools.into_iter().flatten().find_map(take) {
             return Ok(permit);
         }
 

@@ -66,6 +66,7 @@ const EXPECTED_MAX: usize = 10_000;
 
 /// `roundelay agent`
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub struct Agent {
     /// Name of this agent, unique in its group [default: the host name]
     #[arg(long)]
@@ -139,7 +140,7 @@ pub struct Agent {
     pub security: Security,
 
     /// Also serve this local user, given by name or id. Root, the agent's user and the members of its Unix group
-    /// are always served
+    /// are always served. '*' admits every user
     #[arg(long, value_name = "USER", value_delimiter = ',')]
     pub allow_user: Vec<String>,
 

@@ -87,14 +87,15 @@ impl GroupState {
 
         let group_id =
             self.node.plan().filter(|plan| plan.view == view.number).map(|plan| plan.group_id);
-        let delays_locks = installed.joins && is_among_oldest(view, self.node.name());
+        let is_first = !self.readiness.borrow().has_joined();
         let mut asks = false;
         self.readiness.send_modify(|it| {
-            asks = it.on_view(view.number, view.lease, delays_locks, group_id, self.node.now());
+            asks = it.on_view(view.number, view.lease, installed.joins, group_id, self.node.now());
         });
 
-        if asks {
-            let left = self.forgotten_for().unwrap_or_default();
+        let follows_older = is_first && installed.joins && !is_among_oldest(view, self.node.name());
+        if asks || follows_older {
+            let left = self.forgotten_for().unwrap_or_default().max(view.lease);
             tokio::spawn(timeout(left, Arc::clone(self).ask_earlier_members(view.clone())));
         }
     }
@@ -154,29 +155,33 @@ impl GroupState {
         }
     }
 
-    /// A newcomer waits for the clients of a forgotten group only as long as the earlier members, which is usually not at all.
+    /// A newcomer waits for the holders of earlier locks only as long as the earlier members, which is usually not at all.
     async fn ask_earlier_members(self: Arc<Self>, view: View) {
         let own = view.position(self.node.name().id()).map_or(0, |at| view.members[at].incarnation);
         let earlier: Vec<_> =
             view.members.iter().filter(|member| member.incarnation < own).collect();
 
         for member in earlier.iter().cycle() {
-            if let Ok(Some(left)) = timeout(ASK_TIMEOUT, self.wait_of(&member.name)).await {
-                return self
-                    .readiness
-                    .send_modify(|it| it.on_wait_of_member(left, self.node.now()));
+            if let Ok(Some(waits)) = timeout(ASK_TIMEOUT, self.waits_of(&member.name)).await {
+                return self.readiness.send_modify(|it| {
+                    it.on_wait_of_member(waits.forgotten, self.node.now());
+                    if !is_among_oldest(&view, self.node.name()) {
+                        it.on_start_of_member(waits.start, self.node.now());
+                    }
+                });
             }
             sleep(ASK_AGAIN).await;
         }
     }
 
-    /// Asks a member how long it still waits for the clients of a forgotten group.
-    async fn wait_of(&self, member: &Name) -> Option<Duration> {
-        match self.dial(member).await.ok()?.and_then(|member| member.status.answer.holds) {
-            Some(holds) => holds.wait_ms.map(Duration::from_millis),
-            // Without a key, every restart would have to wait.
-            None => Some(Duration::ZERO),
-        }
+    /// Asks a member how long it still waits.
+    async fn waits_of(&self, member: &Name) -> Option<Waits> {
+        // Without a key, every restart would have to wait.
+        let Some(member) = self.dial(member).await.ok()? else { return Some(Waits::default()) };
+
+        let status = &member.status.answer;
+        let forgotten = status.holds.as_ref().map_or(Some(0), |holds| holds.wait_ms)?;
+        Some(Waits { forgotten: Duration::from_millis(forgotten), start: start_wait(status) })
     }
 
     /// The members that refuse this agent's connections, while it is alone and tries to join them.
@@ -185,6 +190,21 @@ impl GroupState {
         let failed = if is_alone { self.node.failed_links() } else { Vec::new() };
         failed.into_iter().filter(|link| link.peer.is_none() && link.is_refused)
     }
+}
+
+/// The time that is left of the waits of another member.
+#[derive(Default)]
+struct Waits {
+    /// For the clients of a forgotten group.
+    forgotten: Duration,
+    /// Until it is ready.
+    start: Duration,
+}
+
+/// The time that is left of the waits at the start of a member.
+fn start_wait(status: &v1::StatusResponse) -> Duration {
+    let doubt = status.readiness.as_ref().and_then(|readiness| readiness.service);
+    Duration::from_millis(doubt.and_then(|doubt| doubt.wait_ms).unwrap_or(0))
 }
 
 /// Whether this member may belong to the older half, which creates the tokens of locks that nobody knows.

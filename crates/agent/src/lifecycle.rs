@@ -84,9 +84,7 @@ async fn run_until_exit(
     let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
     let free_port = dev::take_free_port(&mut args)?;
-    let default_dir = storage::choose(&mut args)?;
-    if let Some(dir) = &default_dir {
-        storage::create(dir)?;
+    if let Some(dir) = storage::prepare(&mut args)? {
         context.output.line(format!("data directory: {}", dir.display())).await;
     }
     let hosts = remember_hosts(args.data_dir.as_deref().map(hosts_file::load).unwrap_or_default());

@@ -9,7 +9,7 @@ pub(crate) mod service;
 mod socket;
 pub(crate) mod waiting;
 
-use crate::admission::{Admission, Caller, Origin};
+use crate::admission::{Admission, Caller, Origin, Room};
 use confinement::Confinement;
 use entrance::pause_after;
 use futures_util::future::OptionFuture;
@@ -110,7 +110,7 @@ impl Server {
                 })),
                 Some(accepted) = at_socket => match accepted {
                     Ok((stream, _)) => drop(tokio::spawn(async move {
-                        server.serve(stream, Origin::LOCAL, false).await;
+                        server.serve(stream, Origin::LOCAL, Room::LOCAL).await;
                         drop(permit);
                     })),
                     Err(error) => pause_after(&error).await,
@@ -126,17 +126,20 @@ impl Server {
             Ok(origin) => origin,
             Err(error) => return log_early_end(&error),
         };
-        let has_key = guest.is_trusted();
         let is_from_here = guest.remote().is_ok_and(|from| is_loopback(from.ip()));
 
         let is_remote = origin.caller != Caller::Local;
         let permit = if is_remote { admission.admit() } else { None };
-        if is_remote && permit.is_none() {
-            admission.crowded.add("too many connections from other machines");
-            return;
-        }
+        let room =
+            Room { of_clients: !is_remote || permit.is_some(), of_members: guest.is_trusted() };
 
-        let stream = match timeout(HANDSHAKE_TIMEOUT, guest.open()).await {
+        // Beyond the limit for other machines, probes and other agents still get through.
+        let evicted = OptionFuture::from((!room.of_clients).then(|| admission.admit_briefly()));
+        let opened = tokio::select! {
+            opened = timeout(HANDSHAKE_TIMEOUT, guest.open()) => opened,
+            Some(_) = evicted => return admission.crowded.add("too many connections from other machines"),
+        };
+        let stream = match opened {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 return admission.refused.add(error);
@@ -148,15 +151,15 @@ impl Server {
             // A program on this machine may use HTTP/2, so that it learns why its call is refused.
             return self.serve_briefly(stream, origin, is_from_here).await;
         }
-        self.serve(stream, origin, has_key).await;
+        self.serve(stream, origin, room).await;
     }
 
     /// Serves an authenticated client if there is room. Otherwise the client learns why there is none.
-    async fn serve<S>(&self, stream: S, origin: Origin, has_key: bool)
+    async fn serve<S>(&self, stream: S, origin: Origin, room: Room)
     where
         S: AsyncRead + AsyncWrite + Unpin + 'static,
     {
-        match self.admission.admit_client(has_key) {
+        match self.admission.admit_client(room) {
             Ok(_permit) => self.serve_authenticated(stream, origin).await,
             Err(reason) => {
                 self.serve_briefly(stream, Origin { surplus: Some(reason), ..origin }, true).await;

@@ -172,7 +172,7 @@ impl AgentState {
 
     /// The service for the calls that the agent makes to itself.
     fn own_service(&self) -> Service {
-        Service { calls: self.calls.clone(), closed_by_agent: Arc::default() }
+        Service { calls: self.calls.clone(), admission: None, closed_by_agent: Arc::default() }
     }
 
     fn picture(&self) -> Picture<Service> {

@@ -9,7 +9,7 @@ mod typed;
 mod variables;
 
 pub(crate) use roundelay_client::settings::variable;
-pub(crate) use variables::{unknown_to_agent, unknown_to_commands};
+pub(crate) use variables::{warn_of_agent_variables, warn_of_command_variables};
 
 use clap::{
     Arg, ArgAction, Args as _, Command, FromArgMatches as _, ValueHint,

@@ -113,7 +113,7 @@ async fn run(command: Command, line: &[OsString], terminal: &Terminal) -> anyhow
         Command::Program(program) => run_program(program, terminal).await,
         Command::Client(command) => {
             log::start(None, None)?;
-            config::unknown_to_commands().iter().for_each(|warning| log::print_warning(warning));
+            config::warn_of_command_variables();
             Box::pin(commands::run(command, line)).await
         }
         Command::Chat(args) => chat::run(args).await,
@@ -144,7 +144,7 @@ async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<
     let ended = match config::show(&Cli::command(), config) {
         Ok(Settings { file, list, flaw, agent_flags }) => {
             output.report(Answer::Settings { file, settings: list }).await;
-            config::unknown_to_agent().iter().for_each(|warning| log::print_warning(warning));
+            config::warn_of_agent_variables();
 
             // The command line of the agent may add what is missing, so this is no error.
             if flaw.is_none()
@@ -190,7 +190,7 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
     let ended = match program {
         Program::Agent(args) => {
             if !args.dev {
-                config::unknown_to_agent().iter().for_each(|warning| log::print_warning(warning));
+                config::warn_of_agent_variables();
             }
             let read_settings = || config::values(&Cli::command());
             roundelay_agent::run(args, console.context(), level, read_settings).await

@@ -74,7 +74,8 @@ impl LocalUsers {
         })
     }
 
-    /// Checks the client of a loopback connection. An error has the reason to refuse it, and the remedy.
+    /// Checks the client of a loopback connection. An error has the reason to refuse it, and the remedy. Its kind is
+    /// `ResourceBusy` if a later attempt may succeed.
     pub async fn check_client(&self, stream: &TcpStream) -> io::Result<()> {
         self.check(stream, socket_owner::of_client).await
     }
@@ -100,13 +101,18 @@ impl LocalUsers {
             return Ok(());
         }
 
-        let reason = match timeout(LOOKUP_TIMEOUT, self.look_up(user)).await {
+        let failure = match timeout(LOOKUP_TIMEOUT, self.look_up(user)).await {
             Ok(Ok(Membership::Member)) => return Ok(()),
-            Ok(Ok(Membership::Outsider { user, group })) => self.refusal(&user, &group),
+            Ok(Ok(Membership::Outsider { user, group })) => {
+                return Err(io::Error::new(
+                    io::ErrorKind::PermissionDenied,
+                    self.refusal(&user, &group),
+                ));
+            }
             Ok(Err(error)) => format!("cannot look up the groups of user {user}: {error}"),
             Err(_) => format!("the user database does not answer for user {user}; try again"),
         };
-        Err(io::Error::new(io::ErrorKind::PermissionDenied, reason))
+        Err(io::Error::new(io::ErrorKind::ResourceBusy, failure))
     }
 
     /// Nothing is cached, so a change of the Unix group applies to the next connection.

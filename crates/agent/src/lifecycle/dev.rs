@@ -3,7 +3,7 @@
 use crate::args::Agent;
 use anyhow::Context as _;
 use roundelay::host::net::Port;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 
 /// Opens a free loopback port for `--dev`, unless `--listen` names one, and enters its address into the flags.
 pub(super) fn take_free_port(args: &mut Agent) -> anyhow::Result<Option<Port>> {
@@ -11,8 +11,8 @@ pub(super) fn take_free_port(args: &mut Agent) -> anyhow::Result<Option<Port>> {
         return Ok(None);
     }
 
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+    let port = Port::open((Ipv4Addr::LOCALHOST, 0).into())
         .context("cannot listen on 127.0.0.1; add --listen with an address of this machine")?;
-    args.listen = Some(listener.local_addr()?.to_string());
-    Ok(Some(Port::Real(listener)))
+    args.listen = Some(port.local_addr()?.to_string());
+    Ok(Some(port))
 }

@@ -36,7 +36,7 @@ pub(super) async fn serve_and_stop(
         context.shutdown.requested().await;
         stop.hand_over().await;
     };
-    let ran = daemon.serve(events, handing_over).await;
+    let ran = Box::pin(daemon.serve(events, handing_over)).await;
     stop.announce(daemon.exit.take());
 
     let leaving = async {

@@ -92,13 +92,13 @@ impl ConnectionRouter {
     }
 
     async fn answer_call(mut self, mut request: Request<Body>) -> Response<Body> {
+        if let Some(reason) = &self.origin.surplus {
+            return unavailable(reason).into_http();
+        }
+
         if self.origin.caller < Caller::Member {
             let refusal = self.admission.refusal(&self.origin);
             return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
-        }
-
-        if let Some(reason) = &self.origin.surplus {
-            return unavailable(reason).into_http();
         }
 
         if let Err(refusal) = protocol::accept_call(&mut request) {
@@ -123,7 +123,12 @@ impl ConnectionRouter {
             return refusal.into_http();
         }
 
-        let mut agent = AgentServer::new(Service { calls, closed_by_agent: self.closed_by_agent })
+        let service = Service {
+            calls,
+            admission: Some(self.admission),
+            closed_by_agent: self.closed_by_agent,
+        };
+        let mut agent = AgentServer::new(service)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(ANSWER_BYTES_MAX);
         let Ok(answer) = agent.call(request).await;

@@ -5,6 +5,7 @@ mod membership;
 
 use super::confinement::{Confinement, LockUse};
 use crate::{
+    admission::{Admission, Room},
     group::{
         GroupState,
         observer::ANSWER_TIMEOUT,
@@ -65,6 +66,8 @@ pub(crate) struct Calls {
 #[derive(Clone)]
 pub(crate) struct Service {
     pub(crate) calls: Arc<Calls>,
+    /// None for the calls of the agent itself.
+    pub(crate) admission: Option<Arc<Admission>>,
     pub(crate) closed_by_agent: ClosedByAgent,
 }
 
@@ -218,7 +221,12 @@ impl v1::agent_server::Agent for Service {
             return Ok(Response::new(stream::empty().boxed()));
         }
 
-        let Self { calls, closed_by_agent } = self.clone();
+        // An observer opens a connection to a member for each lock that it asks for.
+        let Self { calls, admission, closed_by_agent } = self.clone();
+        let is_relayed = calls.node.observes() && request.get_ref().resume.is_empty();
+        let room = admission.filter(|_| is_relayed).map(|it| it.admit_client(Room::LOCAL));
+        let room = room.transpose().map_err(unavailable)?;
+
         let (call, events) = LockCall::new(request.into_inner(), &calls.node, closed_by_agent)?;
         let events = if usage == LockUse::Confining {
             confinement.watch(call.request.lock.clone(), events).boxed()
@@ -226,7 +234,10 @@ impl v1::agent_server::Agent for Service {
             events.boxed()
         };
 
-        tokio::spawn(async move { calls.sessions.serve(&call).await });
+        tokio::spawn(async move {
+            calls.sessions.serve(&call).await;
+            drop(room);
+        });
         Ok(Response::new(events))
     }
 
@@ -273,7 +284,7 @@ impl v1::agent_server::Agent for Service {
         }
 
         // The session outlives a cancelled call, to release what it has acquired.
-        let Self { calls, closed_by_agent } = self.clone();
+        let Self { calls, closed_by_agent, .. } = self.clone();
         let (mut call, _events) = LockCall::new(request, &calls.node, closed_by_agent)?;
         call.is_detached = true;
         let (answer, answered) = oneshot::channel();

@@ -43,8 +43,12 @@ impl File {
     /// uses the file in its working directory: other commands run anywhere, where a planted file
     /// could affect them.
     pub(super) fn find(named: Option<PathBuf>, is_agent: bool) -> Result<Self, Usage> {
-        let usual = if is_agent { Ok(settings::named_file()) } else { settings::file_of_clients() };
-        if let Some(path) = named.or(usual.map_err(Usage)?) {
+        let named = match named {
+            None if is_agent => settings::named_file(),
+            None => settings::file_of_clients().map_err(Usage)?,
+            named => named,
+        };
+        if let Some(path) = named {
             check_path(&path, Path::new(""))
                 .map_err(|why| Usage(format!("cannot read the settings: {why}")))?;
             return Self::read(path);

@@ -5,6 +5,7 @@
 use super::{CLIENT_SETTINGS, agent_settings, name, suggested_flag, variable};
 use clap::{Arg, Args as _, Command};
 use roundelay_agent::args::Agent;
+use roundelay_program::log::print_warning;
 use std::env;
 
 const PREFIX: &str = "ROUNDELAY_";
@@ -36,16 +37,16 @@ const OTHERS: [&str; 23] = [
     "TOPIC",
 ];
 
-/// Returns a warning for each variable that has no effect on an agent.
-pub(crate) fn unknown_to_agent() -> Vec<String> {
-    unknown(&names()).iter().map(Unknown::warning).collect()
+/// Names each variable that has no effect on an agent.
+pub(crate) fn warn_of_agent_variables() {
+    unknown(&names()).iter().for_each(Unknown::warn);
 }
 
-/// Returns a warning for each variable that resembles a setting of commands.
-pub(crate) fn unknown_to_commands() -> Vec<String> {
+/// Names each variable that resembles a setting of commands.
+pub(crate) fn warn_of_command_variables() {
     let is_meant =
         |it: &&Unknown| it.guess.as_deref().is_some_and(|it| CLIENT_SETTINGS.contains(&it));
-    unknown(&names()).iter().filter(is_meant).map(Unknown::warning).collect()
+    unknown(&names()).iter().filter(is_meant).for_each(Unknown::warn);
 }
 
 struct Unknown {
@@ -55,12 +56,12 @@ struct Unknown {
 }
 
 impl Unknown {
-    fn warning(&self) -> String {
+    fn warn(&self) {
         let remedy = match &self.guess {
             Some(setting) => format!("did you mean {}?", variable(setting)),
             None => "`roundelay config show` lists the settings".into(),
         };
-        format!("{} is not a setting, and has no effect; {remedy}", self.variable)
+        print_warning(&format!("{} is not a setting, and has no effect; {remedy}", self.variable));
     }
 }
 

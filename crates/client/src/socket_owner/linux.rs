@@ -14,6 +14,8 @@ use std::{
 
 /// Matches every socket with the requested addresses.
 const ANY_COOKIE: [u8; 8] = [0xff; 8];
+/// The index of the loopback device. Without it, a query would miss a socket that is bound to that device.
+const LOOPBACK: u32 = 1;
 const ANSWER_BYTES_MAX: usize = 4096;
 
 pub(super) fn client(client: SocketAddr, server: SocketAddr) -> io::Result<u32> {
@@ -23,7 +25,11 @@ pub(super) fn client(client: SocketAddr, server: SocketAddr) -> io::Result<u32> 
 pub(super) fn server(server: SocketAddr, client: SocketAddr) -> io::Result<u32> {
     // The listener is looked up first. If the connection still waits afterwards, it waits for that listener.
     let listener = find(server, SocketAddr::new(client.ip(), 0));
-    let connection = find(server, client)?;
+    let connection = match find(server, client) {
+        // With SYN cookies, a connection can exist before the server has a socket for it.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(listener?.uid),
+        found => found?,
+    };
 
     match owner(&connection) {
         Some(user) => Ok(user),
@@ -52,7 +58,7 @@ fn find(local: SocketAddr, remote: SocketAddr) -> io::Result<InetResponseHeader>
         source_port: local.port(),
         destination_address: remote.ip().to_canonical(),
         destination_port: remote.port(),
-        interface_id: 0,
+        interface_id: LOOPBACK,
         cookie: ANY_COOKIE,
     };
     let found = ask(InetRequest {
@@ -110,6 +116,7 @@ fn not_found() -> io::Error {
 mod tests {
     use super::*;
     use rustix::process::geteuid;
+    use socket2::{Domain, Socket, Type};
     use std::net::{TcpListener, TcpStream};
 
     fn connect(listen: &str, call: &str) -> (TcpListener, TcpStream, SocketAddr, SocketAddr) {
@@ -133,6 +140,25 @@ mod tests {
             assert_eq!(server(to, from).unwrap(), me);
             assert_eq!(client(from, to).unwrap(), me);
         }
+    }
+
+    #[test]
+    fn sockets_that_are_bound_to_the_device_have_an_owner() {
+        let bound = || {
+            let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+            socket.bind_device(Some(b"lo")).unwrap();
+            socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).unwrap();
+            let address = socket.local_addr().unwrap().as_socket().unwrap();
+            (socket, address)
+        };
+        let (listener, to) = bound();
+        let (stream, from) = bound();
+        listener.listen(1).unwrap();
+        stream.connect(&to.into()).unwrap();
+        let _accepted = listener.accept().unwrap();
+
+        assert_eq!(server(to, from).unwrap(), geteuid().as_raw());
+        assert_eq!(client(from, to).unwrap(), geteuid().as_raw());
     }
 
     #[test]

@@ -144,7 +144,7 @@ fn quorum(state: QuorumState, unheard: &[String], needs: Option<&str>, force: &s
 
     let start = needs.map_or(missing, escape);
     format!(
-        "{what}. Start {start}, or check the network. {ONLY_IF_LOST}, or ran without --data-dir: `{force} {}`",
+        "{what}. Start {start}, or check the network. {ONLY_IF_LOST}, or have restarted without their data: `{force} {}`",
         escape(&unheard.join(","))
     )
 }
@@ -173,7 +173,7 @@ mod tests {
         assert!(quorum.describe().starts_with("no majority without p2, p3, so "));
         assert!(quorum.describe().ends_with(
             "Start p2 and p3, or check the network. Only if you have started every machine that you can, and the \
-             rest are switched off for good, or ran without --data-dir: `/force p2,p3`"
+             rest are switched off for good, or have restarted without their data: `/force p2,p3`"
         ));
     }
 

@@ -24,8 +24,10 @@ _NLM_F_REQUEST = 1
 _HEADER = struct.Struct("=IHHII")
 #: `inet_diag_req_v2` up to its socket: family, protocol and states.
 _REQUEST = struct.Struct("=BBxxI")
-#: `inet_diag_sockid` for IPv4: both ports, both addresses and the cookie.
-_SOCKET = struct.Struct("!HH4s12x4s12x4x8s")
+#: `inet_diag_sockid` for IPv4: both ports, both addresses, the device and the cookie.
+_SOCKET = struct.Struct("!HH4s12x4s12x4s8s")
+#: The index of the loopback device. Without it, a query would miss a socket that is bound to that device.
+_LOOPBACK = (1).to_bytes(4, sys.byteorder)
 #: `inet_diag_msg`: the remote port, the user and the inode.
 _ANSWER = struct.Struct("=6x2s56xII")
 _ANY_COOKIE = b"\xff" * 8
@@ -47,6 +49,9 @@ def objection(connection: _socket.socket, address: str) -> str | None:
     server = connection.getpeername()
     try:
         user = _owner(server, connection.getsockname())
+        if user is None:
+            # With SYN cookies, a connection can exist while the server has only its listener.
+            user = _owner(server, (server[0], 0))
     except OSError as error:
         if error.errno in (None, errno.ECONNRESET, errno.EMFILE, errno.ENFILE):
             raise
@@ -92,7 +97,7 @@ def _ask_kernel(local: tuple[str, int], remote: tuple[str, int]) -> bytes:
     """Looks up one socket. Unlike /proc/net/tcp, this takes no longer on a machine with many sockets."""
     hosts = _socket.inet_aton(local[0]), _socket.inet_aton(remote[0])
     request = _REQUEST.pack(_socket.AF_INET, _socket.IPPROTO_TCP, 0xFFFF_FFFF)
-    request += _SOCKET.pack(local[1], remote[1], *hosts, _ANY_COOKIE)
+    request += _SOCKET.pack(local[1], remote[1], *hosts, _LOOPBACK, _ANY_COOKIE)
     header = _HEADER.pack(_HEADER.size + len(request), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 0, 0)
 
     # The kernel answers during the call that sends, so nothing blocks.

@@ -178,7 +178,9 @@ fn no_group_is_created_without_its_founders() {
             };
             let start = |fleet: &mut Fleet, machines: &[usize]| {
                 list(fleet, machines);
-                machines.iter().for_each(|at| fleet.start_with(*at, &["--founders=n0,n1,n2"]));
+                for at in machines {
+                    fleet.start_with(*at, &["--founders=n0,n1,n2"]);
+                }
             };
 
             start(fleet, &new);
@@ -186,7 +188,7 @@ fn no_group_is_created_without_its_founders() {
             assert!(fleet.has_printed(new[0], "--founders"));
             fleet.stop(&new);
 
-            start(fleet, &Vec::from_iter(0..machines));
+            start(fleet, &(0..machines).collect::<Vec<_>>());
             assert!(grants(fleet, 0));
 
             let all = fleet.present();

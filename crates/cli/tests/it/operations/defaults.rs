@@ -11,8 +11,8 @@ fn start(dir: &Dir, line: &str) -> Process {
     dir.start_with(&format!("{line} --output json"), &[(IN_MEMORY, "")])
 }
 
-fn wait_ready(group: &Group, index: usize) {
-    wait_until("readiness", || web::get(group.ports[index], "/readyz").text().starts_with("ready"));
+fn is_ready(group: &Group, index: usize) -> bool {
+    web::get(group.ports[index], "/readyz").status == 200
 }
 
 #[test]
@@ -52,6 +52,21 @@ fn agents_without_names_have_a_directory_for_each_port() {
             group.dir.join(&format!("xdg/roundelay/agents/port-{}", group.ports[index])).is_dir()
         );
     }
+    group.stop();
+}
+
+#[test]
+fn agent_keeps_its_data_when_it_gets_its_host_name_as_a_flag() {
+    let mut group = Group::new(1);
+    let line = format!("agent --listen {}", group.address(0));
+    group.nodes.insert(0, start(&group.dir, &line));
+    let name = group[0].wait_for("ready")["node"].as_str().unwrap().to_owned();
+    group.ok(0, "set workers 8");
+    group.stop();
+
+    group.nodes.insert(0, start(&group.dir, &format!("{line} --name {name}")));
+    group[0].wait_for("view");
+    assert_eq!(group.ok(0, "get workers").trim(), "8");
     group.stop();
 }
 
@@ -134,11 +149,25 @@ fn ready_agent_grants_a_lock_at_once() {
     // A new group, one that has forgotten its holders, and a lone agent after its restart.
     for flags in ["--data-dir data", "--lease 2s", "--data-dir data"] {
         group.start(0, flags).wait_for("ready");
-        wait_ready(&group, 0);
+        wait_until("readiness", || is_ready(&group, 0));
 
         group.ok(0, "lock free --timeout 2500ms -- true");
         group.stop();
     }
+}
+
+#[test]
+fn latecomers_are_ready_when_their_group_grants_locks() {
+    let mut group = Group::joined(3, "");
+    group.kill(&[0, 1, 2]);
+    (0..2).for_each(|index| _ = group.start(index, "--data-dir $NAME"));
+    group.wait_view();
+
+    group.start(2, "--data-dir $NAME").wait_for("ready");
+    group.observe(3);
+    wait_until("a ready latecomer", || (2..4).any(|index| is_ready(&group, index)));
+    group.ok(2, "lock free --timeout 2500ms -- true");
+    group.stop();
 }
 
 #[test]
