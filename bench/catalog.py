@@ -47,6 +47,15 @@ def _order(text: str, nodes: int, window: int, count: int, corosync_count: int) 
     )
 
 
+def _durable_command(sockets: int) -> Benchmark:
+    beside = f", beside {sockets:,} other sockets" if sockets else ""
+    rows = [
+        Row("lock", f"`lock x -- true` in a durable group{beside}", "ms"),
+        Row("send", "`send` there", "ms"),
+    ]
+    return Benchmark(partial(workloads.durable_command, sockets=sockets), rows, rounds=9)
+
+
 def _single_sender(nodes: int) -> Benchmark:
     row = Row("p50us", f"latency of a single sender among {nodes} members", "µs")
     return Benchmark(partial(workloads.single_sender, nodes=nodes), [row], rounds=3)
@@ -145,14 +154,14 @@ COMPARISON = {
         "etcd has a starved follower, and takes a lock or writes a value.",
     ),
     "send": _pipe(
-        "`send`",
+        "`send`, with `durable = false`",
         workloads.send,
         {"JetStream": partial(nats.jetstream, storage="memory"), "Redis": peers.redis_pipe},
         "JetStream keeps all messages in the memory of three servers, and Redis in that of one. "
         "Roundelay keeps the last 10,000.",
     ),
     "send-durable": _pipe(
-        "`send`, with `--durable`",
+        "`send`",
         workloads.send_durable,
         {"JetStream": partial(nats.jetstream, storage="file")},
         "JetStream keeps all messages in files, but does not sync each write. "
@@ -216,6 +225,8 @@ SHORT = {
         [Row("lock", "`roundelay lock x -- true`", "ms"), Row("version", "`roundelay --version`", "ms")],
         {"`flock f true`": peers.flock},
     ),
+    "sockets-0": _durable_command(0),
+    "sockets-10000": _durable_command(10_000),
     "jobs-10": _jobs(10),
     "jobs-1000": _jobs(1000),
     "python": Benchmark(

@@ -2,6 +2,7 @@
 
 import random
 import re
+import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -62,6 +63,20 @@ def command(trial: Trial) -> Figures:
     }
 
 
+def durable_command(trial: Trial, sockets: int) -> Figures:
+    """The agent asks the system for the user of each connection. Other sockets must not slow that down."""
+    listener = trial.enter_context(socket.create_server(("127.0.0.1", 0)))
+    for _ in range(trial.count(sockets // 2)):
+        trial.enter_context(socket.create_connection(listener.getsockname()))
+        trial.enter_context(listener.accept()[0])
+
+    Group(trial, 3, "--durable")
+    return {
+        "lock": command_ms(trial, trial.setup.program, "lock", "x", "--", "true"),
+        "send": command_ms(trial, trial.setup.program, "send", "hello"),
+    }
+
+
 def jobs(trial: Trial, count: int) -> Figures:
     Group(trial, 3)
     lock = [trial.setup.program, "lock", "--every", "24h", "--quiet"]
@@ -80,14 +95,15 @@ def python(trial: Trial, operation: str) -> Figures:
     return trial.figures(sys.executable, "-m", "bench.client", operation, trial.count(400))
 
 
-def send(trial: Trial, *flags: str) -> Figures:
-    numbers, seconds = _pipe(trial, ["send"], ["deliveries", "--from", "1"], *flags)
+def send(trial: Trial, durable: bool = False) -> Figures:
+    trial.env["ROUNDELAY_DURABLE"] = str(durable)
+    numbers, seconds = _pipe(trial, ["send"], ["deliveries", "--from", "1"])
     verify(numbers == list(range(trial.count(LINES))), "a line is missing, repeated or out of order")
     return {"s": seconds}
 
 
 def send_durable(trial: Trial) -> Figures:
-    return send(trial, "--durable")
+    return send(trial, durable=True)
 
 
 def publish(trial: Trial) -> Figures:
@@ -199,12 +215,12 @@ def _built_in(trial: Trial, arguments: str) -> Figures:
     return trial.figures(trial.setup.program, "bench", *arguments.split(), "--output", "json")
 
 
-def _pipe(trial: Trial, write: list[str], read: list[str], *flags: str) -> tuple[list[int], float]:
+def _pipe(trial: Trial, write: list[str], read: list[str]) -> tuple[list[int], float]:
     """Writes lines at one agent. Returns the numbers of those read at another one, and the seconds."""
     program = trial.setup.program
     count = trial.count(LINES)
     lines = trial.write("lines", "".join(f"line{number}\n" for number in range(count)))
-    last = Group(trial, 3, *flags).agents[-1]
+    last = Group(trial, 3).agents[-1]
 
     trial.run(program, *write, "ready")
     reader = trial.start(program, *read, "--count", count + 1, ROUNDELAY_AGENT=last.address)

@@ -33,6 +33,7 @@ LEFT_OUT = {
     "lock-5",
     "subscribers-100",
     "jobs-10",
+    "sockets-0",
     "values-small",
 }
 TOOLS = {

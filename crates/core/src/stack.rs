@@ -548,7 +548,7 @@ impl Stack {
             (Command::HasDisk, _) => self.on_disk_found(cx),
             (Command::DiskTested(took), _) => self.on_disk_tested(took, None, cx),
             (Command::DiskFailed(took), _) => {
-                self.on_disk_tested(took, Some(Cause::CannotSave), cx)
+                self.on_disk_tested(took, Some(Cause::CannotSave), cx);
             }
             (Command::DiskFull(took), _) => self.on_disk_tested(took, Some(Cause::FullDisk), cx),
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
