@@ -83,6 +83,7 @@ async fn run_until_exit(
 ) -> anyhow::Result<()> {
     let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
+    Entrance::check(&args)?;
     let free_port = dev::take_free_port(&mut args)?;
     if let Some(dir) = storage::prepare(&mut args)? {
         context.output.line(format!("data directory: {}", dir.display())).await;

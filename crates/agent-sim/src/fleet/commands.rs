@@ -101,7 +101,7 @@ impl Fleet {
         flags: &[&str],
     ) -> mpsc::Receiver<String> {
         let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
-        flags.push("--in-memory".into());
+        flags.push(format!("--data-dir={}/second", self.hosts[at].machine.dir.display()));
         flags.extend(self.key_flag());
 
         let (printed, lines) = mpsc::channel();

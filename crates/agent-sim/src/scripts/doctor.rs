@@ -165,7 +165,8 @@ fn every_machine_names_the_member_with_a_failing_disk() {
     on_fleet(Setup { observers: 1, ..Setup::of(3) }, |fleet| {
         fleet.wait(secs(5));
         fleet.fill_disk(2);
-        fleet.wait(secs(2));
+        // The agent has noticed it by now, and is still a member.
+        fleet.wait(secs(1) / 2);
 
         for at in [0, 3] {
             assert!(fleet.doctor(at).unwrap().concat().contains("disk: on n2: the disk of "));

@@ -55,31 +55,47 @@ impl HoldFile {
         Self { holds, path, boot, saved }
     }
 
-    /// Saves the records after each change. Never returns.
+    /// Saves the records after each change, and repeats a write that has failed. Never returns.
     pub(super) async fn run(&self) {
         let mut changes = self.holds.watch_records();
+        let mut was_failing = false;
         loop {
-            self.save().await;
+            let result = self.try_save().await;
+            if let Some(error) = result.as_ref().err().filter(|_| !was_failing) {
+                warn_unsaved(error);
+            }
+            was_failing = result.is_err();
+
             sleep(PAUSE).await;
-            changes.changed().await.expect("the table holds the sender");
+            if !was_failing {
+                changes.changed().await.expect("the table holds the sender");
+            }
         }
     }
 
     /// Saves the records if they have changed.
     pub(super) async fn save(&self) {
-        let Some(path) = self.path.clone() else { return };
+        if let Err(error) = self.try_save().await {
+            warn_unsaved(&error);
+        }
+    }
+
+    async fn try_save(&self) -> io::Result<()> {
+        let Some(path) = self.path.clone() else { return Ok(()) };
         let mut saved = self.saved.lock().await;
         if !saved.has_changed().unwrap_or_default() {
-            return;
+            return Ok(());
         }
 
         saved.mark_unchanged();
         let content = Content { boot: self.boot.clone(), holds: self.holds.records() };
         let write = move || file::replace(&path, &serde_json::to_vec(&content)?);
-        if let Ok(Err(error)) = spawn_blocking(write).await {
-            tracing::warn!(target: TARGET, %error, "cannot save {LOCAL_HOLDS}; check the data directory");
-        }
+        spawn_blocking(write).await.unwrap_or(Ok(())).inspect_err(|_| saved.mark_changed())
     }
+}
+
+fn warn_unsaved(error: &io::Error) {
+    tracing::warn!(target: TARGET, %error, "cannot save {LOCAL_HOLDS}; check the data directory");
 }
 
 impl Content {

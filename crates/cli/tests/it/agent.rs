@@ -368,7 +368,7 @@ fn force_recovers_the_group() {
     group.ok(0, "force --dead web2,web3");
     let forced = group.fence(0, "nightly");
     assert!(forced > 1 << 40);
-    group.join(1, "--lease 3s");
+    group.join(1, "--lease 3s --data-dir empty");
     assert!(group.fence(1, "nightly") > forced);
     group.ok(0, "leave");
 }

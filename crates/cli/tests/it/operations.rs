@@ -52,8 +52,8 @@ const UNTIL_GO: &str = "echo started >> ran; while [ -e ran ] && [ ! -e go ]; do
 /// Starts three agents that drain before they leave, and that remember nothing after a restart.
 fn trio() -> Group {
     let mut group = Group::new(3);
-    // With a directory, the first agent does not wait for commands of an earlier instance.
-    group.join(0, "--drain 1h --data-dir first");
+    // With `--dev`, the first agent does not wait for commands of an earlier instance.
+    group.join(0, "--drain 1h --dev");
     (1..3).for_each(|index| group.join(index, "--drain 1h"));
     group
 }

@@ -260,8 +260,7 @@ fn new_machine_at_a_former_address_does_not_stop_an_upgraded_group() {
 #[test]
 fn member_with_a_dead_join_address_calls_back_a_former_member() {
     let mut group = Group::new(3);
-    group.join(0, "");
-    (1..3).for_each(|index| group.join(index, DATA));
+    (0..3).for_each(|index| group.join(index, DATA));
     for index in 1..3 {
         group.remove(index).stop();
         group.wait_view();
@@ -271,7 +270,7 @@ fn member_with_a_dead_join_address_calls_back_a_former_member() {
 
     group.kill(&[0]);
     group.wait_view();
-    group.start(0, "").wait_view_size(3);
+    group.start(0, "--data-dir empty").wait_view_size(3);
     group.stop();
 }
 

@@ -947,7 +947,7 @@ pub struct Majority {
 /// Why a machine is unfit to vote. It then observes, unless the group needs it as a member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unfitness {
-    /// "slow_disk", "cannot_save" or "stalls". Later versions may add causes.
+    /// "slow_disk", "full_disk", "cannot_save" or "stalls". Later versions may add causes.
     #[prost(string, tag = "1")]
     pub cause: ::prost::alloc::string::String,
     /// Whether the cause has ended, and the machine only waits until it may return.

@@ -27,7 +27,7 @@ pub async fn exclusion(node: &Node) -> Option<Description> {
         Some(_) => ("this agent only observes", "with --observer if it should never vote"),
         None => (
             "the group refuses this agent",
-            "let the whole group use a key, so that it can observe",
+            "with --join and the key of its group, so that it can observe",
         ),
     };
     let members_have =

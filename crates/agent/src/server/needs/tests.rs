@@ -13,7 +13,7 @@ const COLUMNS: [&str; 8] = [
     "Values Listen Subscribe",
     "Locks Holders Members Deliveries",
     "Jobs",
-    "Status Examine Diagnose LastView SentIds Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline",
+    "Status Examine Diagnose LastView SentIds Init Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline",
 ];
 
 /// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.
@@ -44,7 +44,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
         ],
         Some(Reason::Leaving) => vec![
             (Agent::hands_over,     "-      -      -       refuse -      -      -      -      yes"),
-            (Agent::gives_up,       "refuse refuse refuse  refuse wait   wait   wait   -      yes"),
+            (Agent::gives_up,       "refuse refuse refuse  refuse wait   wait   wait   -      no"),
         ],
         Some(Reason::Stray) => vec![
             (Agent::strays,         "refuse refuse refuse  refuse warn   warn   warn   -      no"),

@@ -10,13 +10,13 @@ pub(crate) const EVERYDAY: [Group; 5] = [
     ("Locks and jobs", &["lock", "unlock", "locks", "jobs"]),
     ("Publish and values", &["publish", "subscribe", "set", "get"]),
     ("Ordered messages", &["send", "deliveries", "chat"]),
-    ("Run a group", &["agent", "key", "init", "status", "members", "doctor", "top", "leave"]),
+    ("Run a group", &["agent", "key", "status", "members", "doctor", "top", "leave"]),
     ("Classic programs", &["tokenring", "gossip", "multicast", "demo"]),
 ];
 
 /// `-h` leaves these out.
 pub(crate) const RARE: [Group; 2] = [
-    ("Change or repair a group", &["resize", "forget", "join", "force", "holds"]),
+    ("Create, change or repair a group", &["init", "resize", "forget", "join", "force", "holds"]),
     ("Other", &["config", "completions", "man", "sim", "trace", "bench", "maelstrom"]),
 ];
 

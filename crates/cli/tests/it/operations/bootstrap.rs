@@ -66,7 +66,7 @@ fn plain_list_of_addresses_creates_one_group() {
 fn same_join_list_works_on_the_listed_machines() {
     let mut group = Group::joined(2, "");
     group.remove(1).stop();
-    group.start(1, &format!("--join {},{}", group.address(1), group.address(0)));
+    group.start(1, &format!("--data-dir empty --join {},{}", group.address(1), group.address(0)));
     group.wait_view();
 }
 

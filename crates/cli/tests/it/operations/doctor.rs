@@ -133,7 +133,7 @@ fn doctor_names_wrong_clock() {
     let mut group = Group::joined(2, "");
     group.dir.write("fast.c", FAST);
     group.dir.shell("cc -shared -fPIC -o fast.so fast.c");
-    let line = group.agent_line(2, &format!("--join {}", group.address(0)));
+    let line = group.agent_line(2, &format!("--data-dir $NAME --join {}", group.address(0)));
     let mut web3 = group.dir.start_with(&line, &[("LD_PRELOAD", "./fast.so")]);
     group[0].wait_view_size(3);
     expect_problem(&group, "clocks", "different from the clock of this machine: web3 by 3");
@@ -151,12 +151,12 @@ fn doctor_names_wrong_clock() {
 /// A majority runs, but too few of it remember the ordered messages (V5).
 #[test]
 fn stalled_group_is_reported() {
-    let mut group = Group::joined(3, "--lease 1s");
+    let mut group = Group::joined(3, "--lease 1s --durable=false");
     group.ok(0, "send hello");
     group.kill(&[1, 2]);
     group[0].find_quorum("lost");
     group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web2,web3");
-    group.start(1, "--lease 1s --data-dir $NAME");
+    group.start(1, "--lease 1s --durable=false --data-dir $NAME");
     assert_eq!(group[1].wait_for("waiting")["for"][0], "web3");
     group.wait_output(0, "status", "wait until the group has removed them");
     let lock = group.run(0, "lock nightly --timeout 1s -- true");

@@ -91,6 +91,7 @@ fn metrics_in(text: &str) -> List {
 /// The status and content type of each HTTP path.
 pub(crate) fn http(program: &Path) -> List {
     let pair = pair(program);
+    wait_until("the end of the start", || pair.get(0, "/readyz").starts_with("ready"));
     let answer = |group: &Group, line: &str, body: &str| {
         let answer = request(group.ports[0], line, &[JSON], body);
         let kind = answer.headers.lines().find_map(|line| line.strip_prefix("content-type: "));

@@ -320,7 +320,11 @@ fn full_disk_keeps_earlier_entries() {
     let (mut log, _) = dir.open().unwrap();
     log.fill();
 
-    let error = write(&mut log, &[entry(5, 10)]).unwrap_err().to_string();
+    let mut batch = Batch::default();
+    batch.push(&entry(5, 10));
+    assert!(log.write(&mut batch).unwrap() < 5);
+
+    let error = log.full_error().to_string();
     assert!(error.contains("cannot write ") && error.contains("free some space"), "{error}");
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
 }
