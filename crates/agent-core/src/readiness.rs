@@ -44,7 +44,7 @@ pub struct Readiness {
     forgotten_until: Time,
     /// The same according to a member, with the id of its group.
     reported_wait: Option<(u64, Time)>,
-    /// The end of the wait for earlier holders with which the agent has started. None until it is in a group.
+    /// At its start, the agent waits for earlier holders until this time. None until it is in a group.
     start_wait: Option<Time>,
     /// The last view, and when the leases of the members that it has removed end.
     leases_end: Option<(u64, Time)>,

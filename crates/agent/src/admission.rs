@@ -69,7 +69,7 @@ impl Origin {
     };
 }
 
-/// The pools in which a connection may look for room.
+/// The pools that a connection may use.
 #[derive(Clone, Copy)]
 pub(crate) struct Room {
     pub(crate) of_clients: bool,

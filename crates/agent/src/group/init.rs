@@ -1,4 +1,4 @@
-//! Serves `roundelay init`, the only way in which an agent on a network creates a group alone.
+//! Serves `roundelay init`. Without it, an agent on a network never creates a group alone.
 //!
 //! An empty disk does not tell a new machine from one that has lost its data, and silence does not tell a missing group
 //! from an unreachable one. Only the operator knows. Until then the node runs, so that a former group can find it.

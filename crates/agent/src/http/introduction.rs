@@ -1,4 +1,4 @@
-//! The page by which agents identify each other.
+//! Agents identify each other through this page.
 
 use crate::status::StatusSource;
 use roundelay::{Name, PeerState, host::clock::wall_time};

@@ -118,7 +118,8 @@ impl DataDir {
         let storage = Arc::new(Storage::open(dir, &plan.name)?);
         let record = storage.load()?;
         let saved_holds = storage.load_holds()?;
-        if !plan.options.durable && Log::is_in(dir)? {
+        // A node without a group changes neither its record nor its log, so a former member may observe.
+        if plan.group.is_some() && !plan.options.durable && Log::is_in(dir)? {
             return Err(StorageError::HasLog { dir: dir.clone() }.into());
         }
 
