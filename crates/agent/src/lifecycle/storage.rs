@@ -1,20 +1,25 @@
 //! Chooses where an agent keeps its data.
 
-use crate::args::Agent;
+use super::identity::is_on_loopback;
+use crate::args::{Agent, is_file};
 use roundelay::{Name, file, remembers_group};
 use roundelay_client::{
-    address::{Address, DEFAULT_PORT},
+    address::{Address, DEFAULT_PORT, Host},
     state_dir,
 };
-use roundelay_program::{Usage, args::state_dir_variable};
+use roundelay_program::{Usage, args::state_dir_variable, output::shell_word};
 use rustix::fs::{Access, access};
 use std::{
     io,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
 };
 
 const REMEDIES: &str = "add --data-dir DIR with a directory that this user may write, or --in-memory if the agent \
                         may forget everything at a restart";
+
+/// This empty file marks a default directory that an agent has created on loopback.
+const LOOPBACK_MARK: &str = "loopback";
 
 /// Completes the storage flags, and touches no file. Returns the data directory if it is the default one.
 pub(super) fn choose(args: &mut Agent) -> Result<Option<PathBuf>, Usage> {
@@ -46,17 +51,55 @@ pub(super) fn prepare(args: &mut Agent) -> Result<Option<PathBuf>, Usage> {
         dir = former;
     }
 
-    create(&dir)?;
+    let is_local = is_local(args);
+    if !is_local {
+        refuse_trial(&dir)?;
+    }
+    create(&dir, is_local)?;
     args.data_dir = Some(dir.clone());
     Ok(Some(dir))
 }
 
-fn create(dir: &Path) -> Result<(), Usage> {
-    let is_writable = |()| access(dir, Access::WRITE_OK).map_err(io::Error::from);
+/// A group on loopback needs no `init`, so it may be a forgotten first try. On a network, it would grant the locks of the
+/// real group whenever that is out of reach.
+fn refuse_trial(dir: &Path) -> Result<(), Usage> {
+    if !dir.join(LOOPBACK_MARK).exists() {
+        return Ok(());
+    }
 
-    file::create_dir(dir).and_then(is_writable).map_err(|error| {
+    let shown = dir.display().to_string();
+    Err(Usage(format!(
+        "the data directory {shown} is from an agent on loopback, perhaps from a first try, and this agent is on a \
+         network. If you do not need its group, remove that directory. To continue that group, add --data-dir {}",
+        shell_word(&shown)
+    )))
+}
+
+fn create(dir: &Path, is_local: bool) -> Result<(), Usage> {
+    let needs_mark = is_local && !dir.exists();
+    let prepare = || -> io::Result<()> {
+        file::create_dir(dir)?;
+        access(dir, Access::WRITE_OK)?;
+        if needs_mark { file::replace(&dir.join(LOOPBACK_MARK), b"") } else { Ok(()) }
+    };
+
+    prepare().map_err(|error| {
         Usage(format!("cannot write the data directory {}: {error}; {REMEDIES}", dir.display()))
     })
+}
+
+/// Whether the flags alone show that only this machine can reach the agent.
+fn is_local(args: &Agent) -> bool {
+    if args.listen.is_none() && args.join.iter().any(|target| is_file(target)) {
+        // The file has the address. Without a key or --insecure, a node listens only on loopback.
+        return !args.security.insecure && args.security.keys.credentials().is_none();
+    }
+    is_on_loopback(args, &listen_address(args))
+}
+
+fn listen_address(args: &Agent) -> Address {
+    let listen = args.listen.as_deref().and_then(|text| Address::parse(text).ok());
+    listen.unwrap_or(Address { host: Host::Ip(Ipv4Addr::LOCALHOST.into()), port: DEFAULT_PORT })
 }
 
 /// Tells the agents of one user apart: by `--name`, or else by their port. The host name is no part of it, because an
@@ -66,6 +109,5 @@ fn own_part(args: &Agent) -> String {
 }
 
 fn port_part(args: &Agent) -> String {
-    let listen = args.listen.as_deref().and_then(|text| Address::parse(text).ok());
-    format!("port-{}", listen.map_or(DEFAULT_PORT, |address| address.port))
+    format!("port-{}", listen_address(args).port)
 }

@@ -71,6 +71,25 @@ fn agent_keeps_its_data_when_it_gets_its_host_name_as_a_flag() {
 }
 
 #[test]
+fn first_try_does_not_become_a_second_group_on_the_network() {
+    let mut group = Group::new(1);
+    group.nodes.insert(0, start(&group.dir, &group.agent_line(0, "")));
+    group.wait_ok(0, "set workers 8");
+    group.stop();
+
+    // The address for the others makes it an agent on a network. Nobody calls it.
+    let line = group.agent_line(0, "--insecure --advertise 192.0.2.1");
+    start(&group.dir, &line).finish().reports(2, "perhaps from a first try");
+
+    group
+        .nodes
+        .insert(0, start(&group.dir, &format!("{line} --data-dir xdg/roundelay/agents/web1")));
+    group[0].wait_for("view");
+    assert_eq!(group.ok(0, "get workers").trim(), "8");
+    group.stop();
+}
+
+#[test]
 fn agent_never_falls_back_to_memory() {
     let dir = Dir::new();
     let expect_refusal = |prefix: &str| {
