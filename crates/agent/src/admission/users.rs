@@ -130,7 +130,12 @@ impl LocalUsers {
     fn refusal(&self, user: &str, group: &str) -> String {
         let request = format!("ask an administrator to add {user} to the Unix group {group}");
 
-        if self.has_setting {
+        if self.has_setting && self.group.as_raw() == 0 {
+            // The group of root gives far more than access to the agent.
+            format!(
+                "the agent does not serve the local user {user}; ask an administrator to start the agent with --allow-user {user}"
+            )
+        } else if self.has_setting {
             format!(
                 "the agent does not serve the local user {user}; {request}, or to start the agent with \
                  --allow-user {user}"

@@ -84,8 +84,8 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
         _ if node.absent => "the group expects it back",
         _ if node.dispensable => "the group does not need it",
         Promotion::Never => "never votes",
-        Promotion::NeedsDataDir => "needs --data-dir to be promoted",
-        Promotion::NeedsDurable => "needs --durable to be promoted",
+        Promotion::NeedsDataDir => "needs a data directory to be promoted",
+        Promotion::NeedsDurable => "needs durable storage to be promoted",
         Promotion::Possible | Promotion::Unspecified => "",
     };
 

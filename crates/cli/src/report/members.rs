@@ -222,8 +222,8 @@ impl Promotion {
     pub(super) fn describe(self) -> &'static str {
         match self {
             Self::Possible => "can be promoted",
-            Self::NeedsDataDir => "needs --data-dir to be promoted",
-            Self::NeedsDurable => "needs --durable to be promoted",
+            Self::NeedsDataDir => "needs a data directory to be promoted",
+            Self::NeedsDurable => "needs durable storage to be promoted",
             Self::Never => "has --observer and never votes",
         }
     }

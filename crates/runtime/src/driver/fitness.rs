@@ -10,7 +10,7 @@ pub(super) const HAS_ROOM: &str = "the disk of the data directory has room again
 
 pub(super) fn full_members(names: &[Name]) -> String {
     if names.is_empty() {
-        return "no full disk holds back ordered messages any more".into();
+        return "this machine no longer refuses ordered messages because of a full disk".into();
     }
 
     let names = names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");

@@ -33,7 +33,7 @@ fn wait_members(group: &Group, index: usize, count: usize) -> Value {
 #[test]
 fn any_agent_resizes_the_group() {
     let mut group = fleet(&["--data-dir $NAME", "", "--observer"]);
-    group.wait_output(5, "members", "; needs --durable to be promoted");
+    group.wait_output(5, "members", "; needs durable storage to be promoted");
     let list = group.json(5, "members");
     let promotions = [3, 4, 5].map(|index| &list["members"][index]["promotion"]);
     assert_eq!(promotions, ["possible", "needs_durable", "never"]);

@@ -10,7 +10,7 @@ use crate::{
 
 const OWNER: u32 = 54320;
 const STRANGER: u32 = 54321;
-const REMEDY: &str = "or to start the agent with --allow-user 54321";
+const REMEDY: &str = "to start the agent with --allow-user 54321";
 
 fn has_other_users() -> bool {
     is_available("another user (for root)", &format!("{} true", become_user(STRANGER)))
@@ -58,7 +58,9 @@ fn other_user_gets_only_the_health_checks() {
     group.wait_ok(0, "set password secret");
 
     for line in ["get password", "set password changed", "lock a -- true", "status", "leave"] {
-        run_as(&group, STRANGER, line).reports(2, "add 54321 to the Unix group").reports(2, REMEDY);
+        run_as(&group, STRANGER, line)
+            .reports(2, "does not serve the local user 54321")
+            .reports(2, REMEDY);
     }
     assert_contains(&group.ok(0, "get password"), "secret");
 
