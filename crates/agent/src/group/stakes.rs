@@ -13,7 +13,7 @@ use tokio::time::timeout;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl GroupState {
-    /// Marks the other groups in this status for which `roundelay join` would set aside the only data.
+    /// Marks each other group in this status if `roundelay join` would set aside the only data.
     pub(crate) async fn weigh_other_groups(&self, status: &mut v1::StatusResponse) {
         if status.joins_other.is_none() && status.strays.is_empty() {
             return;

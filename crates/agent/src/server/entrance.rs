@@ -51,10 +51,8 @@ impl Entrance {
         LocalUsers::of_agent(args).map(drop)
     }
 
-    /// Starts the server, and opens the socket if there is one.
+    /// Starts the server, and opens the socket if there is one. The flags have to pass [`Self::check`].
     pub(crate) fn open(args: &Agent) -> Result<Self, Usage> {
-        Self::check(args)?;
-
         let listening = args.socket.as_ref().map(|path| socket::listen(path, args.socket_mode));
         let (listener, file) = listening.transpose()?.unzip();
         // Clients have other working directories.
