@@ -158,6 +158,48 @@ fn full_witness_takes_the_place_of_a_lost_member() {
     });
 }
 
+/// The witness is full, lacks more messages than its reserve could take, and replaces the first member.
+fn admit_full_witness(fleet: &mut Fleet) -> u64 {
+    fleet.fill_disk(2);
+    fleet.wait(secs(15));
+    let last = (0..30).map(|_| fleet.send_bytes(0, 1_000_000).unwrap()).max().unwrap();
+
+    fleet.cut_power(0);
+    fleet.wait(secs(20));
+    assert!(fleet.votes(2));
+    last
+}
+
+#[test]
+fn full_witness_that_is_far_behind_still_votes() {
+    on_fleet(durable(3), |fleet| {
+        let last = admit_full_witness(fleet);
+
+        for at in [1, 2, 1] {
+            fleet.cut_power(at);
+            fleet.start_all(&[at]);
+        }
+        fleet.expect_full(1, 2);
+
+        fleet.heal();
+        fleet.wait(secs(30));
+        assert_eq!(fleet.send(2, "afterwards"), last + 1);
+    });
+}
+
+#[test]
+fn full_witness_that_is_far_behind_gives_the_place_back() {
+    on_fleet(durable(3), |fleet| {
+        let holder = fleet.hold(1, "service");
+        let last = admit_full_witness(fleet);
+
+        fleet.start(0);
+        fleet.wait(secs(15));
+        assert!(fleet.votes(0) && !fleet.votes(2) && holder.is_running());
+        assert_eq!(fleet.send(2, "afterwards"), last + 1);
+    });
+}
+
 #[test]
 fn member_that_has_used_up_its_reserve_catches_up_later() {
     on_fleet(durable(3), |fleet| {

@@ -71,6 +71,7 @@ impl ViewChange {
             witness: None,
             keep: 0,
             leavers: 0,
+            unfit: 0,
             joiners: Vec::new(),
             holds: self
                 .member()

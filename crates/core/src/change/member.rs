@@ -231,6 +231,7 @@ impl MemberState {
             witness: None,
             keep: self.all(),
             leavers: 0,
+            unfit: 0,
             joiners: Vec::new(),
             holds: &self.attachment.table,
             places: &node.places,

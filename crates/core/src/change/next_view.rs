@@ -48,6 +48,8 @@ pub(super) struct NextView<'a> {
     pub(super) keep: u64,
     /// The members that want to leave.
     pub(super) leavers: u64,
+    /// The members that call themselves unfit.
+    pub(super) unfit: u64,
     /// The joiners that can be admitted.
     pub(super) joiners: Vec<&'a Joiner>,
     /// The holds with which the current view ends, in their stored form (L9).
@@ -345,7 +347,11 @@ impl NextView<'_> {
             return None;
         }
 
-        let stays = |p: &usize| *p != first && contains(self.keep, *p) && !self.leaves(*p);
+        // One survivor admits only one newcomer. An unfit member would take that place from a joiner in every view (W6).
+        let has_joiner = self.joiners.iter().any(|joiner| can_witness(joiner.instance));
+        let candidates = if has_joiner { self.keep & !self.unfit } else { self.keep };
+
+        let stays = |p: &usize| *p != first && contains(candidates, *p) && !self.leaves(*p);
         let members = (0..old.len()).filter(stays);
         let members = members.filter_map(|p| Some((&old.members[p].name, self.reports[p]?.life?)));
         let witness = self.absent.witness().map(|voter| &voter.name).zip(self.witness);

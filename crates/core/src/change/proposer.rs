@@ -103,6 +103,7 @@ impl MemberState {
             witness: self.witness_instance(proposer),
             keep,
             leavers: self.ending.leavers,
+            unfit: self.paces.unfit(),
             joiners: self.admitted(keep, node),
             suspects: self.next_suspects(keep, node),
             ..self.next_view(proposer, number, node)

@@ -129,7 +129,8 @@ impl MemberState {
             return true;
         }
 
-        behind == 0 && !self.admitted(keep, node).is_empty()
+        // An unfit newcomer may never catch up (W6).
+        behind & !self.paces.unfit() == 0 && !self.admitted(keep, node).is_empty()
     }
 
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {

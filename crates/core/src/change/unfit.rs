@@ -2,7 +2,10 @@
 //!
 //! An unfit member accuses itself, which counts for no quorum. The others join in once they have proved to be fit.
 
-use super::state::{Cx, Local, MemberState, Role, ViewChange};
+use super::{
+    paxos::Purpose,
+    state::{Cx, Local, MemberState, Role, ViewChange},
+};
 use crate::{
     fitness::Verdict,
     id::NodeId,
@@ -35,6 +38,17 @@ impl ViewChange {
             let accuses = |other: usize| contains(member.paces.reported[other].accused, member.me);
             each(member.heard(&self.node)).any(accuses)
         })
+    }
+
+    /// Whether this node is one of two members, or represents an earlier instance that was.
+    pub(crate) fn is_one_of_two(&self) -> bool {
+        self.member().is_some_and(|member| member.view().len() == 2)
+    }
+
+    /// Whether this member waits for the messages of a value that it does not propose itself.
+    pub(crate) fn gathers_for_another(&self) -> bool {
+        let Some(member) = self.member() else { return false };
+        matches!(member.paxos.gathering, Some((Purpose::Accept(_) | Purpose::Install, _)))
     }
 
     /// Sets whether this node holds back its requests to join.

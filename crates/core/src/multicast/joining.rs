@@ -71,6 +71,14 @@ impl Multicast {
         }
     }
 
+    /// Tells the catch-up whether the disk is full, and whether this node does without a place.
+    pub(crate) fn limit_catch_up(&mut self, is_full: bool, rests: bool, cx: &mut Cx<'_>) {
+        let journal = self.order_mut().journal.as_mut();
+        if journal.is_some_and(|journal| journal.note_disk(is_full, rests)) {
+            self.resume_catch_up(cx);
+        }
+    }
+
     pub(super) fn on_catch_up_timer(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
         cx.set_timer(Timer::Learn, order.config.repeat);
@@ -197,9 +205,9 @@ impl Multicast {
     }
 }
 
-/// Whether the application does not read, or the disk is behind.
+/// Whether the application does not read, or the disk is behind or full.
 fn is_catch_up_paused(order: &Order) -> bool {
-    order.is_paused() || order.journal.as_ref().is_some_and(Journal::is_behind)
+    order.is_paused() || order.journal.as_ref().is_some_and(|it| it.is_behind() || it.lacks_room())
 }
 
 fn request_next(catch_up: &mut CatchUp, order: &Order, cx: &mut Cx<'_>) {

@@ -12,6 +12,10 @@ use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 const ANCHORS_MAX: usize = 64;
 /// Catch-up pauses while more entries than this wait for the disk.
 const BACKLOG_MAX: u64 = 1024;
+/// Catch-up may append this many bytes while the disk is full. The rest of the log's reserve stays for views.
+const FULL_DISK_BYTES_MAX: usize = 8 << 20;
+/// An entry of the log is about this much larger than its message.
+const ENTRY_OVERHEAD: usize = 128;
 /// The limits for the number of messages between two marks.
 const MARK_MESSAGES_MIN: usize = 16;
 const MARK_MESSAGES_MAX: usize = 1024;
@@ -44,6 +48,16 @@ pub(super) struct Journal {
     messages: usize,
     /// The bytes of messages since the last anchor.
     bytes: usize,
+    full_disk: Option<FullDisk>,
+}
+
+/// The use of the log's reserve since the disk has filled.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct FullDisk {
+    /// The bytes that catch-up has appended.
+    used: usize,
+    /// Whether this node does not ask for a place.
+    rests: bool,
 }
 
 /// A message that is not on disk yet.
@@ -104,8 +118,8 @@ impl Journal {
 
     /// Continues the log for another group, which needs none of the entries so far.
     pub(super) fn begin_new_group(self) -> Self {
-        let Self { last, durable, last_caught_up, .. } = self;
-        Self { durable, last_caught_up, ..Self::after(last) }
+        let Self { last, durable, last_caught_up, full_disk, .. } = self;
+        Self { durable, last_caught_up, full_disk, ..Self::after(last) }
     }
 
     fn append(&mut self, line: Line) -> LogEntry {
@@ -171,6 +185,10 @@ impl Journal {
         let entry = self.append(Line::Learned(delivery.clone()));
         self.last_caught_up = entry.number;
         self.note_caught_up(delivery, interval);
+
+        if let Some(disk) = &mut self.full_disk {
+            disk.used += delivery.payload.len() + ENTRY_OVERHEAD;
+        }
         entry
     }
 
@@ -223,6 +241,23 @@ impl Journal {
     /// Whether so many entries wait for the disk that catch-up must pause.
     pub(super) fn is_behind(&self) -> bool {
         self.last - self.durable > BACKLOG_MAX
+    }
+
+    /// Notes the state of the disk. Returns whether catch-up has got room again.
+    pub(super) fn note_disk(&mut self, is_full: bool, rests: bool) -> bool {
+        let lacked_room = self.lacks_room();
+        let before = self.full_disk.unwrap_or_default();
+
+        self.full_disk = is_full.then_some(FullDisk { rests, ..before });
+        lacked_room && !self.lacks_room()
+    }
+
+    /// Whether catch-up must pause to spare the reserve of the log (W6). A node that rests keeps its share until it
+    /// enters a view. It then needs only the messages that the others still have.
+    pub(super) fn lacks_room(&self) -> bool {
+        self.full_disk.is_some_and(|disk| {
+            disk.used >= FULL_DISK_BYTES_MAX || (disk.rests && self.view.is_none())
+        })
     }
 
     /// Notes that the entries up to `number` are on disk. Returns the last entry that can now be

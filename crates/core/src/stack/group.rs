@@ -5,6 +5,7 @@
 
 mod branches;
 mod events;
+mod full_disk;
 mod holds;
 mod inputs;
 mod invariants;
