@@ -215,14 +215,34 @@ impl Admission {
 
     /// Makes room for an authenticated client until the permit is dropped. Fails with the text for a surplus client.
     pub(crate) fn admit_client(&self, room: Room) -> Result<OwnedSemaphorePermit, Arc<str>> {
-        let pools =
+        let mut pools =
             [room.of_clients.then_some(&self.clients), room.of_members.then_some(&self.members)];
+        // Other agents make calls that wait, which the reserve would refuse.
+        if self.clients.available_permits() <= self.capacity.reserve(0) {
+            pools.reverse();
+        }
+
         let take = |pool: &Arc<Semaphore>| Arc::clone(pool).try_acquire_owned().ok();
         if let Some(permit) = pools.into_iter().flatten().find_map(take) {
             return Ok(permit);
         }
 
-        let reason = self.capacity.refusal();
+        Err(self.refuse(0))
+    }
+
+    /// Whether a permit is from the further room for callers with the key.
+    pub(crate) fn is_of_members(&self, permit: &OwnedSemaphorePermit) -> bool {
+        Arc::ptr_eq(permit.semaphore(), &self.members)
+    }
+
+    /// Fails with the text for a surplus client if the clients have taken a part of the [reserve](Capacity::reserve).
+    pub(crate) fn check_reserve(&self, holders: usize) -> Result<(), Arc<str>> {
+        let reserve = self.capacity.reserve(holders);
+        if self.clients.available_permits() >= reserve { Ok(()) } else { Err(self.refuse(reserve)) }
+    }
+
+    fn refuse(&self, reserve: usize) -> Arc<str> {
+        let reason = self.capacity.refusal(reserve);
         self.crowded.add(&reason);
 
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
@@ -230,7 +250,7 @@ impl Admission {
             *warned = Some(Instant::now());
             tracing::warn!(target: TARGET, "refusing new clients: {reason}");
         }
-        Err(reason.into())
+        reason.into()
     }
 
     /// Admits an unauthenticated or surplus client until it drops the receiver, which completes on eviction.

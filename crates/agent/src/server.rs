@@ -6,6 +6,7 @@ pub(crate) mod entrance;
 mod needs;
 pub(crate) mod router;
 pub(crate) mod service;
+mod slot;
 mod socket;
 pub(crate) mod waiting;
 
@@ -23,6 +24,7 @@ use roundelay_client::address::is_loopback;
 use roundelay_program::{Shutdown, log::TARGET};
 use router::{ConnectionRouter, Stage};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use slot::Slot;
 use std::{
     error::Error,
     io,
@@ -160,7 +162,10 @@ impl Server {
         S: AsyncRead + AsyncWrite + Unpin + 'static,
     {
         match self.admission.admit_client(room) {
-            Ok(_permit) => self.serve_authenticated(stream, origin).await,
+            Ok(permit) => {
+                let may_wait = self.admission.is_of_members(&permit);
+                self.serve_authenticated(stream, origin, may_wait).await;
+            }
             Err(reason) => {
                 self.serve_briefly(stream, Origin { surplus: Some(reason), ..origin }, true).await;
             }
@@ -173,7 +178,7 @@ impl Server {
     {
         let admission = &self.admission;
         let evicted = admission.admit_briefly();
-        let connection = Box::pin(serve_http(stream, self.router(origin), allows_http2));
+        let connection = Box::pin(serve_http(stream, self.router(origin, false), allows_http2));
 
         tokio::select! {
             _ = timeout(PROBE_TIMEOUT, connection) => {}
@@ -181,20 +186,25 @@ impl Server {
         }
     }
 
-    async fn serve_authenticated<S>(&self, stream: S, origin: Origin)
+    async fn serve_authenticated<S>(&self, stream: S, origin: Origin, may_wait: bool)
     where
         S: AsyncRead + AsyncWrite + Unpin + 'static,
     {
-        let router = self.router(origin);
+        let router = self.router(origin, may_wait);
+        let slot = Arc::clone(&router.slot);
         let closed_by_agent = Arc::clone(&router.closed_by_agent);
         let mut connection = pin!(serve_http(stream, router, true));
 
         let ended = tokio::select! {
-            ended = &mut connection => ended,
-            () = self.closing.requested() => {
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
+            ended = &mut connection => Some(ended),
+            () = self.closing.requested() => None,
+            () = slot.refused() => None,
+        };
+        let ended = if let Some(ended) = ended {
+            ended
+        } else {
+            connection.as_mut().graceful_shutdown();
+            connection.await
         };
 
         if let Err(error) = ended {
@@ -205,10 +215,10 @@ impl Server {
         }
     }
 
-    fn router(&self, origin: Origin) -> ConnectionRouter {
+    fn router(&self, origin: Origin, may_wait: bool) -> ConnectionRouter {
         ConnectionRouter {
             stage: self.stage.subscribe(),
-            admission: Arc::clone(&self.admission),
+            slot: Arc::new(Slot::new(Arc::clone(&self.admission), may_wait)),
             origin,
             closed_by_agent: Arc::default(),
             confinement: Confinement::default(),

@@ -5,6 +5,8 @@ use rustix::process::{Resource, getrlimit};
 
 /// The most clients that an agent serves, whatever its limit of open files is.
 const CLIENTS_MAX: usize = 16_384;
+/// The most connections that are kept for short calls.
+const RESERVE_MAX: usize = 256;
 /// The descriptors for the data directory, the listeners, the runtimes, and lookups of names and users.
 const OWN_FILES: usize = 48;
 
@@ -42,10 +44,19 @@ impl Capacity {
         self.clients + 3 * self.spare
     }
 
-    /// Tells a surplus client the cause and the remedy.
-    pub(crate) fn refusal(self) -> String {
+    /// The connections that calls which wait have to leave free, while this many holders have yet to resume their locks.
+    /// Those may share connections, so they get at most half of all.
+    pub(crate) fn reserve(self, holders: usize) -> usize {
+        (self.clients / 8).clamp(1, RESERVE_MAX) + holders.min(self.clients / 2)
+    }
+
+    /// Tells a surplus client the cause and the remedy. Its call may not use `reserve` of the connections.
+    pub(crate) fn refusal(self, reserve: usize) -> String {
         let Self { files, clients, .. } = self;
-        let full = format!("the agent already serves {clients} connections");
+        let mut full = format!("the agent already serves {} connections", clients - reserve);
+        if reserve > 0 {
+            full = format!("{full} and keeps {reserve} for holders of locks and short calls");
+        }
 
         if clients == CLIENTS_MAX {
             return format!("{full}, which is its maximum; stop some of its clients");

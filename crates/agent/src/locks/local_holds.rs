@@ -211,6 +211,10 @@ impl LocalHolds {
         table.orphans.borrow().iter().map(describe).collect()
     }
 
+    pub(super) fn orphan_count(&self) -> usize {
+        self.table().orphans.borrow().len()
+    }
+
     pub(super) fn orphaned_locks(&self) -> Vec<String> {
         self.orphans().into_iter().map(|orphan| orphan.lock).collect()
     }

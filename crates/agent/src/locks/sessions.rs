@@ -132,6 +132,11 @@ impl LockSessions {
         Ok(self.grants.deadline(lock, fence))
     }
 
+    /// Counts the holds of the previous instance that no client has resumed yet.
+    pub(crate) fn awaited_holders(&self) -> usize {
+        self.holds.orphan_count()
+    }
+
     /// The longest time that [`Self::end_all`] can take with the present clients.
     ///
     /// This includes two grace periods: one for the clients that stop by themselves, and then one for all others.

@@ -23,6 +23,11 @@ pub(super) fn of(call: &str) -> Option<Need> {
     })
 }
 
+/// Returns whether the call with this name waits for messages without end.
+pub(super) fn is_reader(call: &str) -> bool {
+    matches!(call, "Listen" | "Subscribe" | "Deliveries")
+}
+
 /// Returns whether only agents make the call with this name.
 pub(super) fn is_for_agents(call: &str) -> bool {
     matches!(

@@ -4,10 +4,11 @@ use super::{
     confinement::Confinement,
     needs,
     service::{Calls, Service},
+    slot::Slot,
     waiting::Waiting,
 };
 use crate::{
-    admission::{Admission, Caller, Origin},
+    admission::{Caller, Origin},
     locks::call::ClosedByAgent,
 };
 use axum::Router;
@@ -53,7 +54,7 @@ pub(crate) struct Services {
 #[derive(Clone)]
 pub(crate) struct ConnectionRouter {
     pub(crate) stage: watch::Receiver<Stage>,
-    pub(crate) admission: Arc<Admission>,
+    pub(super) slot: Arc<Slot>,
     pub(crate) origin: Origin,
     pub(crate) closed_by_agent: ClosedByAgent,
     pub(super) confinement: Confinement,
@@ -97,7 +98,7 @@ impl ConnectionRouter {
         }
 
         if self.origin.caller < Caller::Member {
-            let refusal = self.admission.refusal(&self.origin);
+            let refusal = self.slot.admission.refusal(&self.origin);
             return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
         }
 
@@ -119,15 +120,12 @@ impl ConnectionRouter {
             return answer.map(Body::new);
         }
 
-        if let Err(refusal) = check(&calls, &request) {
+        if let Err(refusal) = check(&calls, &self.slot, &request) {
             return refusal.into_http();
         }
 
-        let service = Service {
-            calls,
-            admission: Some(self.admission),
-            closed_by_agent: self.closed_by_agent,
-        };
+        let service =
+            Service { calls, admission: Some(self.slot), closed_by_agent: self.closed_by_agent };
         let mut agent = AgentServer::new(service)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(ANSWER_BYTES_MAX);
@@ -171,13 +169,16 @@ impl Stage {
     }
 }
 
-/// Refuses a call that its caller may not make, or whose need the agent cannot meet.
-fn check(calls: &Calls, request: &Request<Body>) -> Result<(), Status> {
+/// Refuses a call that its caller may not make, that has no room, or whose need the agent cannot meet.
+fn check(calls: &Calls, slot: &Slot, request: &Request<Body>) -> Result<(), Status> {
     let name = request.uri().path().rsplit('/').next().unwrap_or_default();
     let need = needs::of(name)
         .ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
     if needs::is_for_agents(name) {
         protocol::require_number(request.headers())?;
+    }
+    if needs::is_reader(name) {
+        slot.admit_waiter(calls)?;
     }
 
     match calls.group.check(need) {

@@ -27,7 +27,7 @@ const CLIENTS_PER_PROGRAM: usize = 100;
 /// in bytes.
 const CALL_BYTES: usize = 10 << 10;
 /// The same for a call with a connection of its own.
-const CONNECTION_BYTES: usize = 28 << 10;
+const CONNECTION_BYTES: usize = 29 << 10;
 /// The number of measured hand-overs.
 const TURNS: usize = 300;
 /// The number of connections that are opened concurrently.
