@@ -11,6 +11,7 @@ mod hosts_file;
 mod identity;
 mod lease;
 mod listing;
+mod predecessor;
 mod rejoin;
 pub(crate) mod reload;
 mod startup;
@@ -34,6 +35,7 @@ use listing::Listing;
 use reload::{ReadSettings, Reload};
 use roundelay::host::net::{Hosts, remember_hosts};
 use roundelay_program::{
+    Usage,
     log::Level,
     node::{Context, Monitor},
     output::Output,
@@ -83,14 +85,16 @@ async fn run_until_exit(
 ) -> anyhow::Result<()> {
     let reload = Reload::new(read_settings, level)?;
     server::raise_file_limit();
-    Entrance::check(&args)?;
+    let users = Entrance::check(&args)?;
     let free_port = dev::take_free_port(&mut args)?;
-    if let Some(dir) = storage::prepare(&mut args)? {
-        context.output.line(format!("data directory: {}", dir.display())).await;
+    tokio::select! {
+        biased;
+        prepared = prepare_storage(&mut args, &context) => prepared?,
+        () = context.shutdown.requested() => return Ok(()),
     }
     let hosts = remember_hosts(args.data_dir.as_deref().map(hosts_file::load).unwrap_or_default());
 
-    let mut entrance = Entrance::open(&args)?;
+    let mut entrance = Entrance::open(&args, users)?;
     let name = identity::own_name(&args)?;
     let list = JoinList::new(&args.join, name.as_str());
     let prepared = tokio::select! {
@@ -118,6 +122,20 @@ async fn run_until_exit(
     }
 }
 
+/// Chooses the data directory, and waits for an agent that is still stopping there.
+async fn prepare_storage(args: &mut Agent, context: &Context) -> Result<(), Usage> {
+    let Context { output, shutdown } = context;
+    if let Some(dir) = storage::prepare(args, output).await? {
+        output.line(format!("data directory: {}", dir.display())).await;
+    }
+
+    if let Some(dir) = &args.data_dir {
+        predecessor::wait(dir, output).await?;
+        tokio::spawn(predecessor::mark_stop(dir.clone(), shutdown.clone()));
+    }
+    Ok(())
+}
+
 /// Runs the node and serves its clients. Returns the reason if the agent exits by itself.
 async fn serve(
     args: &Agent,
@@ -128,7 +146,7 @@ async fn serve(
     hosts: Option<watch::Receiver<Hosts>>,
     started: Option<hosted::Started>,
 ) -> anyhow::Result<Option<Exit>> {
-    let (node, events, rumors) = startup.start(args, entrance.guests.clone()).await?;
+    let (node, events, rumors) = startup.start(args, entrance).await?;
     let deliveries = node.deliveries();
     if let Some((dir, hosts)) = args.data_dir.clone().zip(hosts) {
         tokio::spawn(hosts_file::keep(dir, hosts));

@@ -8,6 +8,8 @@ use tokio::{signal::unix::SignalKind, sync::watch};
 #[derive(Clone, Debug, Default)]
 pub struct Shutdown {
     requested: watch::Sender<bool>,
+    /// Set by a request, and by a SIGTERM that a drain intercepts.
+    announced: watch::Sender<bool>,
     /// While this has a receiver, SIGTERM goes there.
     sigterm: watch::Sender<()>,
 }
@@ -21,6 +23,7 @@ impl Shutdown {
     /// Requests the exit.
     pub fn request(&self) {
         self.requested.send_replace(true);
+        self.announced.send_replace(true);
     }
 
     /// Whether the exit was requested.
@@ -32,6 +35,12 @@ impl Shutdown {
     pub async fn requested(&self) {
         let requested = self.requested.subscribe().wait_for(|is_set| *is_set).await.is_ok();
         assert!(requested, "`self` holds a sender");
+    }
+
+    /// Waits until the exit is certain. After an intercepted SIGTERM, the request comes later.
+    pub async fn announced(&self) {
+        let announced = self.announced.subscribe().wait_for(|is_set| *is_set).await.is_ok();
+        assert!(announced, "`self` holds a sender");
     }
 
     /// Ends a stream when the exit is requested.
@@ -56,6 +65,8 @@ impl Shutdown {
             let shutdown = this.clone();
             tokio::spawn(async move {
                 while signals.next().await.is_some() {
+                    shutdown.announced.send_replace(true);
+
                     let is_intercepted =
                         kind == SignalKind::terminate() && shutdown.sigterm.send(()).is_ok();
                     if !is_intercepted {

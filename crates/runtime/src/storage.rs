@@ -28,6 +28,7 @@ pub(crate) mod writer;
 
 use crate::{
     file::{self, Staged},
+    host::disk,
     sync,
 };
 use envelope::{Envelope, FORMAT, Unreadable};
@@ -160,10 +161,7 @@ pub enum StorageError {
 
 /// Returns the remedy, if there is a known one.
 fn remedy(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "; free some space",
-        _ => "",
-    }
+    if disk::is_full(error) { "; free some space" } else { "" }
 }
 
 type Result<T> = std::result::Result<T, StorageError>;
@@ -381,6 +379,12 @@ pub fn other_owner(dir: &Path, node: &Name) -> Option<Name> {
         Err(StorageError::OtherNode { owner, .. }) => Some(owner),
         _ => None,
     }
+}
+
+/// Returns whether a node has locked this data directory. Creates nothing.
+pub fn is_in_use(dir: &Path) -> bool {
+    let Ok(lock) = File::open(dir.join(LOCK)).map(DirLock) else { return false };
+    matches!(lock.0.try_lock_shared(), Err(TryLockError::WouldBlock))
 }
 
 /// Returns the addresses of the members and former members that a data directory remembers.

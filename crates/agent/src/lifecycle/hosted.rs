@@ -38,7 +38,7 @@ pub fn run(
         let Settings { name, members, routes, record, .. } = settings;
         let startup = Startup::hosted(&args, &name, members, routes, record)?;
         let reload = Reload::new(|| Ok(BTreeMap::new()), level)?;
-        let mut entrance = Entrance::open(&args)?;
+        let mut entrance = Entrance::open(&args, Entrance::check(&args)?)?;
 
         let exit =
             Box::pin(serve(&args, startup, &context, &mut entrance, reload, None, Some(started)))

@@ -8,7 +8,7 @@ use super::{
     rejoin,
 };
 use crate::{
-    admission::{capacity::Capacity, users::LocalUsers},
+    admission::capacity::Capacity,
     args::{Agent, is_file},
     join_list::JoinList,
     messages::rumor_log,
@@ -16,7 +16,7 @@ use crate::{
     server::entrance::Entrance,
 };
 use roundelay::{
-    Builder, Events, Gossip, Group, Guest, Limits, Name, Node, Rumors, Trigger, host::net::Port,
+    Builder, Events, Gossip, Group, Limits, Name, Node, Rumors, Trigger, host::net::Port,
 };
 use roundelay_agent_core::readiness::DISCOVERY_TIME;
 use roundelay_client::address::Address;
@@ -26,7 +26,6 @@ use roundelay_program::{
     node::{Context, check_launch, launch, listen_address, with_data_dir, with_record},
 };
 use std::{path::PathBuf, sync::Arc};
-use tokio::sync::mpsc;
 
 /// An observer asks only this many machines for their group (V13), because all observers do so at the start of a fleet.
 const CHECKED_BY_OBSERVER: usize = 2;
@@ -81,15 +80,16 @@ impl Startup {
         self.listing.listener = Some(port);
     }
 
-    /// Starts the node. It hands the connections of clients over to `guests`.
+    /// Starts the node. It hands the connections of clients over to the entrance.
     pub(super) async fn start(
         &mut self,
         args: &Agent,
-        guests: mpsc::Sender<Guest>,
+        entrance: &Entrance,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         let listener = self.listing.listener.take();
         let listen = self.choose_listen_address(args).await?.to_string();
-        let users = Arc::new(LocalUsers::of_agent(args)?);
+        let guests = entrance.guests.clone();
+        let users = Arc::new(entrance.server.admission.access.users.clone());
 
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {

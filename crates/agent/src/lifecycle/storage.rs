@@ -1,13 +1,17 @@
 //! Chooses where an agent keeps its data.
 
-use super::identity::is_on_loopback;
+use super::{identity::is_on_loopback, predecessor};
 use crate::args::{Agent, is_file};
 use roundelay::{Name, file, remembers_group};
 use roundelay_client::{
     address::{Address, DEFAULT_PORT, Host},
     state_dir,
 };
-use roundelay_program::{Usage, args::state_dir_variable, output::shell_word};
+use roundelay_program::{
+    Usage,
+    args::state_dir_variable,
+    output::{Output, shell_word},
+};
 use rustix::fs::{Access, access};
 use std::{
     io,
@@ -40,15 +44,17 @@ pub(super) fn choose(args: &mut Agent) -> Result<Option<PathBuf>, Usage> {
 }
 
 /// Like [`choose`], for an agent that starts. Fails if it could not write its default directory.
-pub(super) fn prepare(args: &mut Agent) -> Result<Option<PathBuf>, Usage> {
+pub(super) async fn prepare(args: &mut Agent, output: &Output) -> Result<Option<PathBuf>, Usage> {
     let Some(mut dir) = choose(args)? else { return Ok(None) };
 
     // An agent keeps its data if `--name` only states the name that it had before.
     let former = dir.with_file_name(port_part(args));
     let name = args.name.as_deref().and_then(|name| Name::new(name).ok());
-    let owns_former = |name| former.exists() && remembers_group(&former, &name).unwrap_or(false);
-    if !dir.exists() && name.is_some_and(owns_former) {
-        dir = former;
+    if let Some(name) = name.filter(|_| !dir.exists() && former.exists()) {
+        predecessor::wait(&former, output).await?;
+        if remembers_group(&former, &name).unwrap_or(false) {
+            dir = former;
+        }
     }
 
     let is_local = is_local(args);

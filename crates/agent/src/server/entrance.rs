@@ -41,18 +41,18 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// Fails if the flags for local clients do not fit the others.
-    pub(crate) fn check(args: &Agent) -> Result<(), Usage> {
+    /// Returns the users whom the agent serves. Fails if the flags for local clients do not fit the others.
+    pub(crate) fn check(args: &Agent) -> Result<LocalUsers, Usage> {
         if args.socket_only && args.security.keys.credentials().is_none() {
             let text = "--socket-only needs a key, or any local process could join the group through the port; add \
                         --group-key FILE with a key from `roundelay key generate`, and do not use --insecure";
             return Err(Usage(text.into()));
         }
-        LocalUsers::of_agent(args).map(drop)
+        LocalUsers::of_agent(args)
     }
 
-    /// Starts the server, and opens the socket if there is one. The flags have to pass [`Self::check`].
-    pub(crate) fn open(args: &Agent) -> Result<Self, Usage> {
+    /// Starts the server, and opens the socket if there is one. The users come from [`Self::check`].
+    pub(crate) fn open(args: &Agent, users: LocalUsers) -> Result<Self, Usage> {
         let listening = args.socket.as_ref().map(|path| socket::listen(path, args.socket_mode));
         let (listener, file) = listening.transpose()?.unzip();
         // Clients have other working directories.
@@ -60,7 +60,7 @@ impl Entrance {
             args.socket.as_ref().map(|path| path::absolute(path).unwrap_or_else(|_| path.clone()));
 
         let access = Access {
-            users: LocalUsers::of_agent(args)?,
+            users,
             only_socket: if args.socket_only { path.clone() } else { None },
             has_public_metrics: args.public_metrics,
         };

@@ -23,6 +23,7 @@ mod machines;
 mod manual;
 mod observer;
 mod outcomes;
+mod predecessor;
 mod python;
 mod quick_start;
 mod ready;
