@@ -111,6 +111,16 @@ pub fn switch(value: &str) -> Result<bool, String> {
     }
 }
 
+/// Returns a value of the file as text, unless it is of a kind that no flag takes, such as a list.
+pub fn single(value: &DeValue<'_>) -> Option<String> {
+    match value {
+        DeValue::String(text) => Some(text.to_string()),
+        DeValue::Integer(number) => Some(number.to_string()),
+        DeValue::Boolean(is_on) => Some(is_on.to_string()),
+        _ => None,
+    }
+}
+
 fn from_environment(name: &str) -> Result<Option<Setting>, String> {
     let origin = variable(name);
     let value = env::var_os(&origin).unwrap_or_default().into_string();
@@ -159,12 +169,8 @@ impl SettingsFile for Toml<'_> {
         let Some(value) = self.table.get(name) else { return Ok(None) };
         let origin = format!("{}: {name}", self.path.display());
 
-        let value = match value.get_ref() {
-            DeValue::String(text) => text.to_string(),
-            DeValue::Integer(number) => number.to_string(),
-            DeValue::Boolean(is_on) => is_on.to_string(),
-            _ => return Err(format!("{origin}: this setting takes one value")),
-        };
+        let value = single(value.get_ref())
+            .ok_or_else(|| format!("{origin}: this setting takes one value"))?;
         Ok(Some(Setting { value, origin }))
     }
 }

@@ -1,6 +1,6 @@
 //! `roundelay.toml`: settings by the names of their flags.
 
-use roundelay_client::settings::{self, SYSTEM_FILE, Setting, SettingsFile};
+use roundelay_client::settings::{self, SYSTEM_FILE, Setting, SettingsFile, single};
 use roundelay_program::{
     Usage,
     args::check_path,
@@ -142,15 +142,6 @@ fn values(value: &DeValue<'_>) -> Option<Vec<String>> {
         return list.iter().map(|value| single(value.get_ref())).collect();
     }
     single(value).map(|value| vec![value])
-}
-
-fn single(value: &DeValue<'_>) -> Option<String> {
-    match value {
-        DeValue::String(text) => Some(text.to_string()),
-        DeValue::Integer(number) => Some(number.to_string()),
-        DeValue::Boolean(is_on) => Some(is_on.to_string()),
-        _ => None,
-    }
 }
 
 #[cfg(test)]
