@@ -134,6 +134,7 @@ impl StatusSource {
             majority: None,
             awaited_members: Vec::new(),
             awaits_init: awaits_init && view == 0,
+            full_members: node.full_members().iter().map(ToString::to_string).collect(),
         };
 
         if let Some(member) = member {
@@ -262,6 +263,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         missing: member.missing,
         majority: member.majority,
         awaited_members: member.awaited_members,
+        full_members: member.full_members,
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,

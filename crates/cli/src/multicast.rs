@@ -18,7 +18,7 @@ use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, ForceError, Gossip, Group, Guest, Installed,
     Lagged, Node, NodeId, Rumor, Rumors, Trigger, View, core::bootstrap,
 };
-use roundelay_agent::{AgentState, GUESTS, Options, accept, order_wait};
+use roundelay_agent::{AgentState, GUESTS, LocalUsers, Options, accept, order_wait};
 use roundelay_program::{
     files::Peers,
     generator::{Generator, Texts},
@@ -143,6 +143,9 @@ async fn open_port(node: &Node, guests: mpsc::Sender<Guest>, console: &Console) 
     }
 
     console.hint(&format!("the chat in a browser: http://{local}/")).await;
+    if let Some(limitation) = LocalUsers::default().limitation() {
+        console.output.note(limitation).await;
+    }
 }
 
 /// Parses the answer to "generate messages?".

@@ -68,6 +68,7 @@ pub async fn run(
     // Every node serves the dashboard.
     let page = format!("http://{}/#ring", children.addresses[0]);
     output.note(format!("open in a browser: {page}")).await;
+    web::note_limitation(&output).await;
     if args.open
         && let Err(why) = web::open(&page)
     {

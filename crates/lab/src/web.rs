@@ -8,6 +8,7 @@ use hyper_util::{
 };
 use roundelay::host::net::TcpStream;
 use roundelay_agent::LocalUsers;
+use roundelay_program::output::Output;
 use std::{
     process::{Command, Stdio},
     sync::Arc,
@@ -55,6 +56,13 @@ pub(crate) async fn serve(listener: TcpListener, pages: Router, lifetime: Durati
             let _ = timeout(lifetime, connection).await;
             drop(permit);
         });
+    }
+}
+
+/// Says who gets the pages, if the system cannot name local users.
+pub(crate) async fn note_limitation(output: &Output) {
+    if let Some(limitation) = LocalUsers::default().limitation() {
+        output.note(limitation).await;
     }
 }
 

@@ -75,7 +75,7 @@ fn member_that_returns_with_less_storage_observes() {
             assert_eq!(fleet.voters(0), ["n0", "n1"]);
             assert!(fleet.has_printed(2, "only observes, because it stores less than the members"));
             for at in [0, 2] {
-                fleet.expect_finding(at, "cannot be promoted without --durable");
+                fleet.expect_finding(at, "cannot be promoted without durable messages");
             }
 
             let first = fleet.send(2, "first");
@@ -250,7 +250,7 @@ fn majority_continues_beside_a_fixed_member_without_a_log() {
         fleet.set_storage(2, Storage::DataDir);
         fleet.start_all(&DISKS);
         assert!(fleet.has_printed(2, "this agent stores less than other members"));
-        fleet.expect_finding(0, "not all members have --durable: n2");
+        fleet.expect_finding(0, "not all members have durable messages: n2");
         let first = fleet.send(0, "first");
 
         (0..3).for_each(|at| fleet.cut_power(at));

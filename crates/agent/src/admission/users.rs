@@ -62,16 +62,21 @@ impl LocalUsers {
     }
 
     /// Says what happens to local clients if the system cannot name them.
-    pub(crate) fn limitation(&self) -> Option<String> {
+    pub fn limitation(&self) -> Option<String> {
         let error = socket_owner::check_support().err().filter(|_| !self.admits_everybody)?;
+        Some(self.describe_limitation(&error))
+    }
 
-        Some(if error.kind() == io::ErrorKind::Unsupported {
-            "this system cannot name the user of a TCP connection, so the agent serves every local user; \
-             --socket-only limits that"
-                .into()
+    fn describe_limitation(&self, error: &io::Error) -> String {
+        const CAUSE: &str = "this system cannot name the user of a TCP connection";
+
+        if error.kind() != io::ErrorKind::Unsupported {
+            format!("local users are refused at 127.0.0.1: {}", self.unnamed(error))
+        } else if self.has_setting {
+            format!("{CAUSE}, so the agent serves every local user; --socket-only limits that")
         } else {
-            format!("local users are refused at 127.0.0.1: {}", self.unnamed(&error))
-        })
+            format!("{CAUSE}, so this program serves every local user")
+        }
     }
 
     /// Checks the client of a loopback connection. An error has the reason to refuse it, and the remedy. Its kind is
@@ -228,4 +233,19 @@ fn is_member(user: &User, group: Gid) -> nix::Result<bool> {
 fn is_member(user: &User, group: Gid) -> nix::Result<bool> {
     let listed = Group::from_gid(group)?.is_some_and(|group| group.mem.contains(&user.name));
     Ok(listed || user.gid == group)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limitation_names_only_flags_that_the_program_has() {
+        let agent = LocalUsers { has_setting: true, ..LocalUsers::default() };
+
+        for kind in [io::ErrorKind::Unsupported, io::ErrorKind::PermissionDenied] {
+            assert!(agent.describe_limitation(&kind.into()).contains("--socket"));
+            assert!(!LocalUsers::default().describe_limitation(&kind.into()).contains("--"));
+        }
+    }
 }

@@ -10,6 +10,8 @@ const SYNC_MAX: Duration = Duration::from_secs(1);
 /// With less free space, the data directory may soon be full.
 const FREE_BYTES_MIN: u64 = 64 << 20;
 
+pub(super) const FREE_SPACE: &str = "Free at least 64 MiB, but delete nothing in that directory";
+
 pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let Some(v1::Disk { directory, problem, sync_us, free_bytes, .. }) = disk else {
         return Ok(observed(
@@ -26,7 +28,7 @@ pub(super) fn disk(disk: Option<&v1::Disk>) -> Verdict {
         let slow = observed(format!("a small write to {directory} takes {ms:.0} ms"));
         Err(slow.with_hint("use a faster or less busy disk"))
     } else if *free_bytes < FREE_BYTES_MIN {
-        Err(observed(format!("only {free} free in {directory}")).with_hint("make room"))
+        Err(observed(format!("only {free} free in {directory}")).with_remedy(FREE_SPACE))
     } else {
         let fast = observed(format!("a small write to {directory} takes {ms:.1} ms"));
         Ok(fast.with_detail(&format!("{free} free")))

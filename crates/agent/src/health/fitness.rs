@@ -1,7 +1,7 @@
 //! Judges whether a machine is fit to vote, and names one cause if it is not. Also finds members that answer slowly.
 
 use super::{
-    disk::disk,
+    disk::{FREE_SPACE, disk},
     evidence::Probes,
     finding::{Check, finding},
     probe::Probe,
@@ -57,7 +57,7 @@ fn full_disk(examined: &v1::ExamineResponse) -> Description {
 
     observed(format!("the disk of {directory} is full"))
         .with_detail("if the group needs the vote of this machine, it refuses ordered messages")
-        .with_remedy("Free at least 64 MiB, but delete nothing in that directory. The agent then recovers by itself")
+        .with_remedy(format!("{FREE_SPACE}. The agent then recovers by itself"))
 }
 
 /// Describes each member that has answered slowly, if another machine has answered quickly.

@@ -90,7 +90,7 @@ pub(super) fn weakened(best: Storage, names: &[Name]) -> Finding {
     let names: Vec<&str> = names.iter().map(Name::as_str).collect();
     let text = format!(
         "a power failure can lose data, because not all members have {}: {}",
-        flag_for(best),
+        describe(best),
         first_names(&names)
     );
     let remedy = format!("Start these without {}", settings_below(best));
@@ -102,7 +102,7 @@ fn storage(nodes: &[v1::Member]) -> Option<Finding> {
     let text = format!(
         "{} cannot be promoted without {}, which the members have: {}",
         counted(names.len(), "observer"),
-        flag_for(needed),
+        describe(needed),
         first_names(&names)
     );
     let remedy = format!(
@@ -120,8 +120,8 @@ fn lacking_storage(nodes: &[v1::Member]) -> Option<(Storage, Vec<&str>)> {
     needs.find(|(_, names)| !names.is_empty())
 }
 
-fn flag_for(storage: Storage) -> &'static str {
-    if storage == Storage::Durable { "--durable" } else { "--data-dir" }
+fn describe(storage: Storage) -> &'static str {
+    if storage == Storage::Durable { "durable messages" } else { "a data directory" }
 }
 
 fn zones(nodes: &[v1::Member]) -> Option<Finding> {

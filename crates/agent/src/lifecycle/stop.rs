@@ -8,7 +8,7 @@ use roundelay::{
     roles::{Storage, storage_of},
 };
 use roundelay_program::{
-    node::{Context, StopLimit, StopStep},
+    node::{Context, StopLimit, StopStep, storage::settings_below},
     output::{Output, counted, first_names},
 };
 use sd_notify::NotifyState;
@@ -318,9 +318,9 @@ fn farewell(node: &Node, args: &Agent) -> Option<String> {
     let names: Vec<_> = others.iter().map(|voter| voter.name.to_string()).collect();
     have_less.then(|| {
         format!(
-            "warning: the group continues with less storage than this agent has; give {} the same --data-dir and \
-             --durable settings",
-            first_names(&names)
+            "warning: the group continues with less storage than this agent has; start {} without {}",
+            first_names(&names),
+            settings_below(storage)
         )
     })
 }

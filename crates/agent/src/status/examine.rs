@@ -175,6 +175,8 @@ fn disk(dir: &Path, files: io::Result<()>, began: Instant) -> v1::Disk {
             set_aside: damaged_files(dir),
             ..<_>::default()
         },
+        // The agent has no free bytes there, whatever is left for root or beyond a quota.
+        Err(error) if disk::is_full(&error) => v1::Disk { directory, ..v1::Disk::default() },
         Err(error) => v1::Disk { directory, problem: error.to_string(), ..v1::Disk::default() },
     }
 }

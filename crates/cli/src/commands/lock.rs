@@ -129,7 +129,14 @@ fn describe_loss(
     result: Option<u8>,
     ended: Option<u8>,
 ) -> String {
-    if let (None, Some(status)) = (result, held.early_exit) {
+    // A job reports a result only if its lock has lasted to the end of the command.
+    if result.is_some() {
+        return format!(
+            "the success of the command under the lock {lock} may not be recorded: {reason}"
+        );
+    }
+
+    if let Some(status) = held.early_exit {
         let code = shell_code(status);
         let text = format!(
             "the command ended with exit code {code}; its remaining processes then lost the lock {lock}, and were stopped"
@@ -140,12 +147,8 @@ fn describe_loss(
         return if is_cleanup { text } else { format!("{text}: {reason}") };
     }
 
-    let outcome = match (result, ended) {
-        (Some(_), _) => "success of the command may not be recorded",
-        (None, Some(_)) => "command was stopped",
-        (None, None) => "command was not run",
-    };
-    format!("lost the lock {lock}, and the {outcome}: {reason}")
+    let outcome = if ended.is_some() { "stopped" } else { "not run" };
+    format!("lost the lock {lock}, and the command was {outcome}: {reason}")
 }
 
 /// Acquires the lock unless the front exits. While the front is stopped, for instance by Ctrl-Z,

@@ -36,6 +36,9 @@ pub(crate) struct AgentStatus {
     pub(crate) awaits_init: bool,
     /// Nodes that do not respond.
     pub(crate) missing: Vec<MissingLine>,
+    /// Members whose full disks make the group refuse ordered messages.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) full_members: Vec<String>,
     /// The position of the last ordered message.
     pub(crate) position: u64,
     /// The member that delays the next message, if the delay is long.
@@ -124,6 +127,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             waiting_for: status.waiting_for,
             awaits_init: status.awaits_init,
             missing: status.missing.into_iter().map(MissingLine::from).collect(),
+            full_members: status.full_members,
             position: status.position,
             order_wait: status.order_wait.map(wait),
             through: Some(status.through).filter(|member| !member.is_empty()),
@@ -187,6 +191,10 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     }
     lines.extend(status.standing.as_deref().map(escape));
 
+    if !status.full_members.is_empty() {
+        let names = escape(&first_names(&status.full_members));
+        lines.push(format!("the disk is full on {names}, so `send` fails; free some space there"));
+    }
     if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));

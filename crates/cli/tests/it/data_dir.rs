@@ -134,7 +134,8 @@ fn failed_saves_are_repeated() {
     let mut group = Group::new(2);
     group.dir.shell("mkdir -p web1/jobs.new web1/members.txt.new");
     (0..2).for_each(|index| group.join(index, "--data-dir $NAME"));
-    group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
+    let ended = group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
+    assert_contains(&ended.stderr, "error: the success of the command under the lock nightly may");
     group[0].wait_stderr("cannot save the job records");
 
     group.dir.shell("rmdir web1/*.new");

@@ -77,12 +77,24 @@ fn full_disks_stop_no_agent_and_no_holder() {
     disks[..2].iter().for_each(Disk::fill);
     (0..3).for_each(|at| wait_refusal(&group, at));
     group.wait_ok(1, "lock other -- true");
+    group.wait_output(2, "status", "the disk is full on web1, web2");
 
     disks.iter().for_each(Disk::free);
     group.wait_view();
     group.wait_ok(2, "send afterwards");
     holder.release();
     group.stop();
+}
+
+#[test]
+fn doctor_advises_a_full_observer() {
+    let Some((mut group, disks)) = start::<2>() else { return };
+    let flags = format!("{} --observer --join {}", disks[1].flags(), group.address(0));
+    group[1].stop();
+    group.start(1, &flags).wait_for("ready");
+
+    disks[1].fill();
+    group.run(1, "doctor").prints(1, "Free at least 64 MiB, but delete nothing");
 }
 
 #[test]

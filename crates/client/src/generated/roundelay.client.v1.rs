@@ -933,6 +933,9 @@ pub struct StatusResponse {
     /// Whether the agent knows no group and has no --join. It waits for Init, or for its former group to find it.
     #[prost(bool, tag = "45")]
     pub awaits_init: bool,
+    /// The members with full disks that the group cannot do without. It refuses ordered messages meanwhile.
+    #[prost(string, repeated, tag = "46")]
+    pub full_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// How the majority stands, in words for people. The words may change in any release.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

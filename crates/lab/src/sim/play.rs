@@ -48,6 +48,7 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
     let page = format!("http://{}/", listener.local_addr()?);
     let output = Output::start(Format::Human, None, shutdown.clone());
     output.note(format!("open the lecture in a browser: {page} (Ctrl-C stops it)")).await;
+    web::note_limitation(&output).await;
     if args.open
         && let Err(why) = web::open(&page)
     {

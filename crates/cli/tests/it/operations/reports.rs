@@ -42,7 +42,10 @@ fn any_agent_resizes_the_group() {
 
     let report = group.wait_ok(3, "doctor");
     assert_contains(&report, "with a majority; 1 of its 3 members may still fail");
-    assert_contains(&report, "warn   storage: 1 observer cannot be promoted without --durable");
+    assert_contains(
+        &report,
+        "warn   storage: 1 observer cannot be promoted without durable messages",
+    );
 
     for bad in ["2", "65", "-1", "many"] {
         group.run(0, &format!("resize {bad}")).reports(2, "a number of members from 3 to 64");
