@@ -3,9 +3,11 @@
 mod facts;
 mod membership;
 
-use super::confinement::{Confinement, LockUse};
+use super::{
+    confinement::{Confinement, LockUse},
+    slot::Slot,
+};
 use crate::{
-    admission::{Admission, Room},
     group::{
         GroupState,
         observer::ANSWER_TIMEOUT,
@@ -67,7 +69,7 @@ pub(crate) struct Calls {
 pub(crate) struct Service {
     pub(crate) calls: Arc<Calls>,
     /// None for the calls of the agent itself.
-    pub(crate) admission: Option<Arc<Admission>>,
+    pub(crate) admission: Option<Arc<Slot>>,
     pub(crate) closed_by_agent: ClosedByAgent,
 }
 
@@ -221,11 +223,8 @@ impl v1::agent_server::Agent for Service {
             return Ok(Response::new(stream::empty().boxed()));
         }
 
-        // An observer opens a connection to a member for each lock that it asks for.
         let Self { calls, admission, closed_by_agent } = self.clone();
-        let is_relayed = calls.node.observes() && request.get_ref().resume.is_empty();
-        let room = admission.filter(|_| is_relayed).map(|it| it.admit_client(Room::LOCAL));
-        let room = room.transpose().map_err(unavailable)?;
+        let room = admission.map(|slot| slot.admit_lock(request.get_ref(), &calls)).transpose()?;
 
         let (call, events) = LockCall::new(request.into_inner(), &calls.node, closed_by_agent)?;
         let events = if usage == LockUse::Confining {
@@ -283,8 +282,10 @@ impl v1::agent_server::Agent for Service {
             ));
         }
 
+        let Self { calls, admission, closed_by_agent } = self.clone();
+        let _room = admission.map(|slot| slot.admit_lock(&request, &calls)).transpose()?;
+
         // The session outlives a cancelled call, to release what it has acquired.
-        let Self { calls, closed_by_agent, .. } = self.clone();
         let (mut call, _events) = LockCall::new(request, &calls.node, closed_by_agent)?;
         call.is_detached = true;
         let (answer, answered) = oneshot::channel();

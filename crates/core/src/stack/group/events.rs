@@ -81,6 +81,7 @@ impl Group {
             change::Event::Gather { cut, holders, insists } => {
                 let command = multicast::Command::Gather { cut, holders, insists };
                 self.drive_order(Input::Command(command), cx);
+                self.skip_cut_without_room(cx);
             }
             change::Event::Installed { value, joins } => {
                 self.enter_branch(&value);
