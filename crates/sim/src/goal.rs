@@ -124,6 +124,8 @@ pub(crate) struct Goals {
     followed: BTreeSet<(Instance, u64)>,
     leaving: BTreeSet<Instance>,
     left: BTreeSet<Instance>,
+    /// The instances that were removed as too slow, and have not returned.
+    evicted: BTreeSet<Instance>,
     /// The automatic instances that observe.
     observers: BTreeSet<Instance>,
     last_grant: Option<Instance>,
@@ -138,6 +140,10 @@ impl Goals {
 
     pub(crate) fn has_left(&self, who: Instance) -> bool {
         self.left.contains(&who)
+    }
+
+    pub(crate) fn is_evicted(&self, who: Instance) -> bool {
+        self.evicted.contains(&who)
     }
 
     /// Whether a running node has not been told that all have heard its rumor.

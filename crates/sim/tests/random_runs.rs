@@ -60,6 +60,14 @@ fn run_waits_for_nodes_that_start_after_the_faults() {
     assert!(report.time > late, "the run has ended after {:?}", report.time);
 }
 
+/// The others remove a slow member while it waits for its successor (V11). That is no early leave (R10).
+#[test]
+fn leaver_may_be_removed_as_slow() {
+    let selection = Selection { protocols: Protocols::ALL, nodes: None };
+    let report = attempt(&Scenario::of_sweep(8_100_949, selection), &mut |_| ()).unwrap();
+    assert!(report.counts.evicted > 0);
+}
+
 /// Prints the run of `SEED`, if that is set.
 #[test]
 fn one_seed() {

@@ -95,10 +95,12 @@ impl Goals {
                     self.last_loss = self.last_loss.max(view.number);
                 }
                 self.bases.insert(view.number, *position);
+                self.evicted.remove(&who);
                 self.on_view(who, view, *joins);
             }
             stack::Event::Out { slow, .. } => {
                 self.counts.evicted += u64::from(*slow);
+                self.evicted.extend(slow.then_some(who));
                 self.views.remove(&who);
             }
             stack::Event::Bootstrap(bootstrap::Event::Refused(_)) => self.on_start_refused(who),

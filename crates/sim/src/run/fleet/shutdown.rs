@@ -58,7 +58,10 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// Whether all views since this one would have their size with the slow readers that they have lost (V11, R10).
     fn lacks_only_slow_readers(&self, leavers: &[NodeId], first: u64, size: usize) -> bool {
-        let is_slow = |id: &NodeId| self.applications[id].reads_slowly() && !leavers.contains(id);
+        // A leaver has to wait for its successor, however slowly it reads. It cannot if the others remove it first.
+        let has_left =
+            |id: &NodeId| leavers.contains(id) && !self.goals.is_evicted(self.instances[id]);
+        let is_slow = |id: &NodeId| self.applications[id].reads_slowly() && !has_left(id);
         let mut slow = BTreeSet::new();
 
         self.goals.views_since(first).all(|view| {
