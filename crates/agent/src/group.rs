@@ -18,7 +18,7 @@ use init::InitGate;
 use observer::Upstream;
 use roundelay::{
     FailedLink, Installed, Name, Node, NodeId, PeerState, View,
-    core::{stack::Status, time::longest_elsewhere},
+    core::{stack::Status, time::longest_elsewhere, tokenring::is_home},
     host::clock::wall_time,
 };
 use roundelay_agent_core::readiness::Readiness;
@@ -93,7 +93,7 @@ impl GroupState {
             asks = it.on_view(view.number, view.lease, installed.joins, group_id, self.node.now());
         });
 
-        let follows_older = is_first && installed.joins && !is_among_oldest(view, self.node.name());
+        let follows_older = is_first && installed.joins && !is_home(view, self.node.name().id());
         if asks || follows_older {
             let left = self.forgotten_for().unwrap_or_default().max(view.lease);
             tokio::spawn(timeout(left, Arc::clone(self).ask_earlier_members(view.clone())));
@@ -165,7 +165,7 @@ impl GroupState {
             if let Ok(Some(waits)) = timeout(ASK_TIMEOUT, self.waits_of(&member.name)).await {
                 return self.readiness.send_modify(|it| {
                     it.on_wait_of_member(waits.forgotten, self.node.now());
-                    if !is_among_oldest(&view, self.node.name()) {
+                    if !is_home(&view, self.node.name().id()) {
                         it.on_start_of_member(waits.start, self.node.now());
                     }
                 });
@@ -205,13 +205,6 @@ struct Waits {
 fn start_wait(status: &v1::StatusResponse) -> Duration {
     let doubt = status.readiness.as_ref().and_then(|readiness| readiness.service);
     Duration::from_millis(doubt.and_then(|doubt| doubt.wait_ms).unwrap_or(0))
-}
-
-/// Whether this member may belong to the older half, which creates the tokens of locks that nobody knows.
-fn is_among_oldest(view: &View, name: &Name) -> bool {
-    let own = view.position(name.id()).map_or(0, |at| view.members[at].incarnation);
-    let older = view.members.iter().filter(|member| member.incarnation < own).count();
-    older < view.len().div_ceil(2)
 }
 
 /// Reads the status of an agent that may be in any group. The caller sets the time limit.

@@ -47,7 +47,7 @@ pub use crate::view::lock_name::{BadLockName, LOCK_NAME_BYTES_MAX};
 #[cfg(test)]
 pub(crate) use fences::first_fence;
 pub use fences::{first_view_above, grant_number};
-pub use homes::home;
+pub use homes::{home, is_home};
 pub use state::TokenRing;
 pub use types::{
     Access, Body, Command, Config, Event, Holder, Kind, Known, LockName, LockStatus, Loss, Message,

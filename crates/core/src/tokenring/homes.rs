@@ -2,9 +2,9 @@
 
 use super::types::LockName;
 use crate::{
-    id::{hash64, mix64},
+    id::{NodeId, hash64, mix64},
     view::View,
-    view::positions::{each, set_of},
+    view::positions::{contains, each, set_of},
 };
 use alloc::vec::Vec;
 
@@ -40,4 +40,9 @@ impl Homes {
 /// one.
 pub fn home(view: &View, name: &LockName) -> usize {
     Homes::new(view).home(view, name)
+}
+
+/// Returns whether this node is one of the members that create the tokens of locks that nobody knows.
+pub fn is_home(view: &View, node: NodeId) -> bool {
+    view.position(node).is_some_and(|position| contains(Homes::new(view).positions, position))
 }
