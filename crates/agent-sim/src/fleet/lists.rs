@@ -22,6 +22,25 @@ impl Fleet {
         self.launch(at, flags);
     }
 
+    /// Starts a machine of [`List::Addresses`] with a file that lists only itself.
+    pub(crate) fn start_with_own_line(&mut self, at: usize) {
+        let file = self.world.root().join("one.txt");
+        fs::write(&file, format!("{0} {0}", self.name(at))).unwrap();
+
+        let mut flags = self.flags(at);
+        flags.retain(|flag| !flag.starts_with("--join"));
+        flags.push(format!("--join={}", file.display()));
+        self.launch(at, flags);
+    }
+
+    /// Runs `roundelay join` on a machine.
+    pub(crate) fn join_other_group(&mut self, at: usize) -> Result<(), String> {
+        self.run(at, async {
+            let answer = calls().await.unwrap().join(v1::JoinRequest {}).await;
+            answer.map(drop).map_err(|status| status.message().into())
+        })
+    }
+
     /// Runs `roundelay init` on a machine.
     pub(crate) fn init(&mut self, at: usize, fence_above: u64) -> Result<(), String> {
         self.run(at, init(fence_above))

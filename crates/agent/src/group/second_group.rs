@@ -13,12 +13,8 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 
-const LOOK_PAUSE: Duration = Duration::from_secs(5);
 /// Only one in this many looks includes the retired machines that the list still names.
 const RETIRED_EVERY: u64 = 12;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,21 +39,18 @@ impl SecondGroup {
         self.found.borrow().clone()
     }
 
-    /// Looks again and again while this agent is a member, and logs when it finds a group. Never returns.
-    pub(super) async fn watch(&self, output: &Output) {
-        for round in 1.. {
-            sleep(LOOK_PAUSE).await;
-            // Observers may be thousands. They report what their members find.
-            let grants = self.node.view().is_some() && self.node.standing() == Standing::Clear;
-            let skips_retired = round % RETIRED_EVERY != 0 && self.machines().is_empty();
-            let found = if grants { self.look_at_list(skips_retired).await } else { Vec::new() };
+    /// Looks once more if this agent is a member, and logs when it finds a group.
+    pub(super) async fn look_again(&self, round: u64, output: &Output) {
+        // Observers may be thousands. They report what their members find.
+        let grants = self.node.view().is_some() && self.node.standing() == Standing::Clear;
+        let skips_retired = !round.is_multiple_of(RETIRED_EVERY) && self.machines().is_empty();
+        let found = if grants { self.look_at_list(skips_retired).await } else { Vec::new() };
 
-            let first = found.first().cloned();
-            if self.found.send_replace(found).is_empty()
-                && let Some(first) = first
-            {
-                output.error(OtherGroup::from(first).calls().text).await;
-            }
+        let first = found.first().cloned();
+        if self.found.send_replace(found).is_empty()
+            && let Some(first) = first
+        {
+            output.error(OtherGroup::from(first).calls().text).await;
         }
     }
 

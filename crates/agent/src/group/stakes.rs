@@ -1,4 +1,4 @@
-//! Finds out which of two groups has data, so that `doctor` never advises to give that one up for an empty one.
+//! Finds out which of two groups has data, so that no agent gives that one up for an empty one, or advises to.
 
 use super::GroupState;
 use futures_util::future::join_all;
@@ -18,33 +18,39 @@ impl GroupState {
         if status.joins_other.is_none() && status.strays.is_empty() {
             return;
         }
-        let own = self.own_has_data().await;
 
-        if let Some(other) = status.joins_other.as_mut().filter(|_| own == Some(true)) {
-            other.join_loses_data = self.has_data_at(&other.address).await == Some(false);
-        }
-
-        // An empty group loses nothing if it gives way, so a caller that does not answer counts as one with data.
-        if own == Some(false) {
-            let weigh = async |caller: &mut v1::OtherGroup| {
-                caller.join_loses_data = self.has_data_at(&caller.address).await != Some(false);
-            };
-            join_all(status.strays.iter_mut().map(weigh)).await;
-        }
-    }
-
-    async fn own_has_data(&self) -> Option<bool> {
-        match self.route.upstream().current() {
-            Some(member) => timeout(ANSWER_TIMEOUT, ask(member.calls)).await.ok()?,
+        let own = match self.route.upstream().current() {
+            Some(member) => timeout(ANSWER_TIMEOUT, ask(member.calls)).await.ok().flatten(),
             None => has_data(&self.node).await,
-        }
+        };
+        weigh(&self.node, own, status.joins_other.as_mut(), &mut status.strays).await;
+    }
+}
+
+/// Marks the group that `--join` leads to, and the callers from other groups, if `roundelay join` would set aside the
+/// only data. `own` says whether the group of this node has data.
+pub(super) async fn weigh(
+    node: &Node,
+    own: Option<bool>,
+    joined: Option<&mut v1::OtherGroup>,
+    callers: &mut [v1::OtherGroup],
+) {
+    if let Some(other) = joined {
+        other.join_loses_data = own == Some(true) && is_empty_at(node, &other.address).await;
     }
 
-    async fn has_data_at(&self, address: &str) -> Option<bool> {
-        let target = MemberTarget::new(&self.node, address.to_owned());
-        let asking = async { ask(Box::pin(Agent::reach_member(&target)).await.ok()?.calls).await };
-        timeout(ANSWER_TIMEOUT, asking).await.ok()?
-    }
+    // An empty group loses nothing if it gives way, so a caller that does not answer counts as one with data.
+    let weigh_caller = async |caller: &mut v1::OtherGroup| {
+        caller.join_loses_data = own == Some(false) && !is_empty_at(node, &caller.address).await;
+    };
+    join_all(callers.iter_mut().map(weigh_caller)).await;
+}
+
+/// Whether the agent at this address says that its group has no data.
+async fn is_empty_at(node: &Node, address: &str) -> bool {
+    let target = MemberTarget::new(node, address.to_owned());
+    let asking = async { ask(Box::pin(Agent::reach_member(&target)).await.ok()?.calls).await };
+    timeout(ANSWER_TIMEOUT, asking).await == Ok(Some(false))
 }
 
 async fn ask(mut calls: Client) -> Option<bool> {

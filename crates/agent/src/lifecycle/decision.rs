@@ -19,7 +19,8 @@ pub(super) enum Machines {
 pub(super) enum Decision {
     /// The agent joins a group or returns to its own, and never creates one.
     Join,
-    /// The agent creates a group at once, because it is only a trial.
+    /// The agent creates a group, because it is only a trial, or the only listed machine. It grants nothing until a former
+    /// group has had the time to find it.
     CreateAlone,
     /// The agent waits for its former group to find it, or for `roundelay init`.
     AwaitInit,
@@ -45,6 +46,7 @@ pub(super) fn decide(
     match machines {
         Machines::Contacts(contacts) if contacts.is_empty() && is_trial => Decision::CreateAlone,
         Machines::Contacts(contacts) if contacts.is_empty() => Decision::AwaitInit,
+        Machines::Members(members) if members.list.len() == 1 => Decision::CreateAlone,
         Machines::Members(_) => Decision::CreateTogether,
         Machines::Fleet { fleet, .. } if fleet.is_founder() => Decision::CreateFleet,
         Machines::Contacts(_) | Machines::Fleet { .. } => Decision::Join,

@@ -377,7 +377,7 @@ impl Acquirer {
             Some(wait) => match timeout(wait, request).await {
                 Ok(granted) => granted?,
                 Err(_) if !self.group.has(Need::Grant) || !Box::pin(self.is_taken(call)).await => {
-                    return Err(self.cannot_know());
+                    return Err(Box::pin(self.cannot_know()).await);
                 }
                 Err(_) => Err(LockError::NotAvailable),
             },
@@ -419,7 +419,7 @@ impl Acquirer {
             }
             let wait_max = if self.group.has(Need::Vote) { limit } else { QUORUM_WAIT };
             if started.elapsed() >= wait_max {
-                return Err(self.cannot_know());
+                return Err(self.cannot_know().await);
             }
 
             if !is_announced {
@@ -459,7 +459,9 @@ impl Acquirer {
 
         let code = match error {
             LockError::NotStarted => return unavailable("the agent is not in a group yet"),
-            LockError::NotAvailable if !self.group.has(Need::Vote) => return self.cannot_know(),
+            LockError::NotAvailable if !self.group.has(Need::Vote) => {
+                return self.cannot_know().await;
+            }
             LockError::NotAvailable => Code::DeadlineExceeded,
             LockError::OtherKind { .. } | LockError::NoLock => Code::FailedPrecondition,
             LockError::NoSuchPermits | LockError::BadName(_) => Code::InvalidArgument,
@@ -485,7 +487,11 @@ impl Acquirer {
         }
     }
 
-    fn cannot_know(&self) -> Status {
+    async fn cannot_know(&self) -> Status {
+        if let Some(obstacle) = self.group.init.obstacle().await {
+            return obstacle;
+        }
+
         unavailable(if self.group.has(Need::Vote) {
             "the group is changing, so the agent does not know yet whether the lock is free; \
              if this lasts, run `roundelay doctor`"

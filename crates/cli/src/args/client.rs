@@ -67,7 +67,7 @@ If something is wrong, `roundelay doctor` says what to do.";
 const JOIN: &str = "\
 An agent that has created a group of its own returns to it at every start. If \
 its --join leads to another group, it grants no locks, and `roundelay status` asks for this command. \
-An agent refuses it if its --join leads to its own group, or to none.
+An agent refuses it if its --join leads to its own group or to none, or if only its own group has data.
 
 The agent moves its messages and job records to set-aside-N in its data directory, restarts, and joins \
 the other group. If its own group has further members, they grant locks until you run the command \

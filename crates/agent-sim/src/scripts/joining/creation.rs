@@ -2,11 +2,11 @@
 
 use crate::{
     dice::Dice,
-    fleet::{DNS_NAME, Fleet, List, Setup},
+    fleet::{DNS_NAME, Fleet, List, Setup, calls},
     scripts::{before_start, on_fleet, with_trace},
     secs,
 };
-use roundelay_client::api::v1::ForceRequest;
+use roundelay_client::api::v1::{ForceRequest, StatusRequest};
 
 fn by_addresses(has_key: bool) -> Setup {
     Setup { list: List::Addresses, has_key, ..Setup::of(3) }
@@ -41,6 +41,41 @@ fn first_agent_waits_for_init_and_takes_it_once() {
             }
         });
     }
+}
+
+#[test]
+fn lock_with_a_time_limit_names_init() {
+    before_start(by_addresses(true), |fleet| {
+        fleet.start_without_list(0);
+
+        let error = fleet.call(0, async |client| {
+            client.with_timeout(secs(5)).lock("x").await.unwrap_err().to_string()
+        });
+        assert!(error.contains("roundelay init") && !error.contains("majority"), "{error}");
+    });
+}
+
+#[test]
+fn only_machine_of_a_file_waits_for_its_former_group() {
+    before_start(by_addresses(true), |fleet| {
+        fleet.start_with_own_line(0);
+        fleet.lock(0, "ready");
+        fleet.start_all(&[1, 2]);
+        let fence = fleet.lock(1, "x");
+        fleet.erase(0);
+        fleet.wait(secs(60));
+
+        // The request comes before the group has found the machine.
+        fleet.cut_off(&[0]);
+        fleet.start_with_own_line(0);
+        let early = fleet.wait_for_lock(0, "x");
+        fleet.wait(secs(1));
+        assert!(early.is_running());
+        fleet.end(&early);
+
+        fleet.heal();
+        assert!(fleet.lock(0, "x") > fence);
+    });
 }
 
 #[test]
@@ -142,7 +177,7 @@ fn restore_gives_one_group() {
 }
 
 #[test]
-fn doctor_keeps_the_group_with_the_data() {
+fn every_advice_keeps_the_group_with_the_data() {
     before_start(by_addresses(true), |fleet| {
         for at in 0..2 {
             fleet.start_without_list(at);
@@ -157,7 +192,20 @@ fn doctor_keeps_the_group_with_the_data() {
             let report = fleet.doctor(at).unwrap().concat();
             assert!(report.contains("is empty, so keep the data of n1"), "{report}");
             assert!(!report.contains("roundelay join"), "{report}");
+
+            let status = fleet.run(at, async {
+                calls().await.unwrap().status(StatusRequest::default()).await.unwrap().into_inner()
+            });
+            assert!(status.joins_other.iter().chain(&status.strays).any(|it| it.join_loses_data));
         }
+        assert!(fleet.has_printed(1, "is empty, so keep the data of n1"));
+        assert!(!fleet.has_printed(1, "roundelay join"));
+        assert!(
+            fleet
+                .join_other_group(1)
+                .unwrap_err()
+                .contains("n1 keeps its group, because it has data")
+        );
 
         // Only the operator can choose between two groups with data.
         set_value(fleet, 0);
