@@ -33,6 +33,7 @@ pub enum Lane {
     /// Rumors, and the messages that describe them.
     Gossip,
     /// The state that a member misses: cuts, catch-up chunks, snapshots, records of jobs and tables of holds.
+    /// Large batches of values travel here, too.
     State,
     /// Tokens, leases, views, clocks and heartbeats.
     Urgent,
@@ -51,9 +52,12 @@ impl Lane {
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent
             }
-            // The holder of a lock waits for these. Equal tables need no other message.
+            // Calls wait for these. Equal tables need no other message.
+            Message::Values(message) if is_large_step(message) => Self::State,
             Message::Values(
-                values::Message::Exchange { .. } | values::Message::Exchanged { .. },
+                values::Message::Exchange { .. }
+                | values::Message::Exchanged { .. }
+                | values::Message::Sequence { .. },
             ) => Self::Urgent,
             Message::Gossip(_) | Message::Values(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
@@ -88,6 +92,11 @@ fn is_table(message: &holds::Message) -> bool {
     matches!(&message.body, holds::Body::Table { table, .. } if !table.is_empty())
 }
 
+/// Returns whether a message contains so many confirmed values that it would delay urgent ones.
+fn is_large_step(message: &values::Message) -> bool {
+    matches!(message, values::Message::Sequence { step, .. } if step.bytes() >= TRACKED_BYTES_MIN)
+}
+
 /// Identifies the data in a message. A repetition has the same subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subject {
@@ -105,6 +114,7 @@ impl Subject {
             Message::Jobs(records) if records.records.len() > 1 => Some(Self::exactly(message)),
             Message::Scheduler(jobs) if jobs.jobs.len() > 1 => Some(Self::exactly(message)),
             Message::Holds(holds) if is_table(holds) => Some(Self::exactly(message)),
+            Message::Values(values) if is_large_step(values) => Some(Self::exactly(message)),
             _ => None,
         }
     }

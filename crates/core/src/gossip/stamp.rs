@@ -39,9 +39,21 @@ impl Version {
         self.counter
     }
 
-    /// A hash of the instance that has made the change.
+    /// The id of a confirmed change, or else a hash of the instance that has made the change.
     pub const fn writer(self) -> u64 {
         self.writer
+    }
+
+    /// Raises the counter as far as it takes to exceed that of another version.
+    #[must_use]
+    pub fn above(self, other: Option<Self>) -> Self {
+        let lowest = other.map_or(0, Self::counter).saturating_add(1);
+        Self { counter: self.counter.max(lowest), ..self }
+    }
+
+    /// The opposite of [`Self::to_number`].
+    pub const fn from_number(number: u128) -> Self {
+        Self::new((number >> 64) as u64, number as u64)
     }
 
     /// The version as one number, which sorts in the same way.

@@ -84,7 +84,7 @@ impl Stack {
         cx: &mut Cx<'_>,
     ) {
         match message {
-            // A member that uses the library may keep no values. An exchange must not wait for it.
+            // A member that uses the library may keep no values. Neither an exchange nor a round must wait for it.
             values::Message::Exchange { request, .. } if self.values.is_none() => {
                 let answer = values::Message::Exchanged {
                     request,
@@ -94,13 +94,21 @@ impl Stack {
                 };
                 cx.send(from, Message::Values(answer));
             }
+            values::Message::Sequence {
+                view,
+                step: values::Step::Submit { .. } | values::Step::Collect,
+            } if self.values.is_none() => {
+                let answer = values::Message::Sequence { view, step: values::Step::Decline };
+                cx.send(from, Message::Values(answer));
+            }
             message => self.drive_values(Input::Message { from, message }, cx),
         }
     }
 
-    /// Tells the values the current view, in which their exchanges take place.
+    /// Tells the values the current view, in which their exchanges and rounds take place.
     pub(super) fn show_view_to_values(&mut self, cx: &mut Cx<'_>) {
-        let view = self.group.as_ref().and_then(|group| group.change.machine.view());
+        let origin = self.branch().map(|branch| branch.origin);
+        let view = origin.zip(self.group.as_ref().and_then(|group| group.change.machine.view()));
         if let Some(values) = &mut self.values {
             values.step(cx, |values, cx| values.on_view(view, self.id, cx));
         }

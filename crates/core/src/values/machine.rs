@@ -1,6 +1,7 @@
 //! The state machine: takes changes, and keeps the neighbours up to date.
 
 mod exchange;
+mod sequence;
 
 use super::{
     Command, Cx, Event, LIST_MAX, Message, Summary, Table, Timer, Value, Version,
@@ -15,10 +16,11 @@ use crate::{
     time::Time,
     view::View,
 };
-use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::{mem, time::Duration};
 use exchange::{Answer, Exchanges};
+use sequence::Sequence;
 
 /// The time from a change to its announcement. The rumor with the value is usually faster.
 const ANNOUNCE_DELAY: Duration = Duration::from_millis(200);
@@ -55,6 +57,7 @@ pub struct Values {
     /// The last change that is on disk. None without a disk.
     saved: Option<u64>,
     exchanges: Exchanges,
+    sequence: Box<Sequence>,
 }
 
 impl Values {
@@ -76,11 +79,34 @@ impl Values {
             unshared: None,
             saved: None,
             exchanges: Exchanges::default(),
+            sequence: Box::default(),
         }
     }
 
     pub(crate) fn awaits_disk(&self) -> bool {
-        !is_saved(self.saved, self.table.end())
+        !is_saved(self.saved, self.table.end()) || self.sequence.awaits_disk()
+    }
+
+    /// Takes the group and the view of the node with this id, or None while it is no member.
+    pub(crate) fn on_view(&mut self, view: Option<(u64, &View)>, id: NodeId, cx: &mut Cx<'_>) {
+        if self.exchanges.view() == view.map(|(_, view)| view.number) {
+            return;
+        }
+
+        self.exchanges.on_view(view.map(|(_, view)| view), id);
+        self.sequence.on_view(view, id, cx);
+        self.advance_exchanges(cx);
+        self.advance_sequence(cx);
+    }
+
+    /// Whether the copy that [`Self::request_copy`] has begun is on the own disk. Later changes do not delay it.
+    pub(crate) fn has_copy(&self) -> bool {
+        self.exchanges.has_copy() && !self.sequence.is_incomplete()
+    }
+
+    /// Returns the members that an open exchange or round waits for.
+    pub(crate) fn awaited_members(&self) -> Vec<NodeId> {
+        [self.exchanges.awaited_members(), self.sequence.awaited_members()].concat()
     }
 
     /// Returns the values and removals that this node knows.
@@ -161,7 +187,8 @@ impl Values {
         let Some(hand_over) = &self.hand_over else { return false };
 
         let leaves_with_copy = |peer: &Peer| peer.is_leaving && peer.has >= hand_over.end;
-        !hand_over.is_kept() && !self.peers.get(&node).is_some_and(leaves_with_copy)
+        let is_kept = hand_over.is_kept() || self.peers.get(&node).is_some_and(leaves_with_copy);
+        !is_kept || self.has_open_batch()
     }
 
     /// Returns the values that no other node has promised to keep, the oldest change first.
@@ -221,6 +248,7 @@ impl Protocol for Values {
                 }
             }
             Input::Timer(Timer::Exchange) => self.send_exchange(cx),
+            Input::Timer(Timer::Sequence) => self.sequence.on_timer(cx),
             Input::Command(Command::Load(saved)) => {
                 for value in saved {
                     self.table.merge(value);
@@ -239,6 +267,13 @@ impl Protocol for Values {
                 self.announce_to_all(cx);
             }
             Input::Command(Command::Exchange(ticket)) => self.request_exchange(ticket),
+            Input::Command(Command::Change { ticket, change }) => {
+                self.sequence.requests.change(ticket, change);
+            }
+            Input::Command(Command::Withdraw(ticket)) => self.sequence.requests.withdraw(ticket),
+            Input::Command(Command::Read(ticket)) => self.sequence.requests.read(ticket),
+            Input::Command(Command::Restore(batch)) => self.sequence.restore(batch),
+            Input::Command(Command::BatchSaved(round)) => self.sequence.on_batch_saved(round, cx),
             Input::Command(Command::HandOver) => self.begin_hand_over(cx),
             Input::Command(Command::Stay) => {
                 self.has_stayed = true;
@@ -250,6 +285,7 @@ impl Protocol for Values {
             Input::Start(_) | Input::Appended(_) => {}
         }
         self.advance_exchanges(cx);
+        self.advance_sequence(cx);
 
         if cx.checks_invariants() {
             self.check_invariants();
@@ -260,16 +296,19 @@ impl Protocol for Values {
 impl Values {
     // ---- Changes ----
 
-    /// Gives a change a version above every one that this node has seen (K1). Its rumor then changes the table.
+    /// Publishes a change. Its rumor then changes the table. A local change gets a version above every one that this node
+    /// has seen (K1).
     fn on_set(&self, ticket: Ticket, topic: &Topic, payload: Option<Bytes>, cx: &mut Cx<'_>) {
-        if let Err(reason) = self.table.check(topic, payload.as_ref().map(Bytes::len), 1) {
+        let stamp = topic.stamp().copied().unwrap_or_default();
+        if stamp.version.is_none()
+            && let Err(reason) = self.table.check(topic, payload.as_ref().map(Bytes::len), 1)
+        {
             return cx.emit(Event::Refused { ticket, reason });
         }
 
-        let stamp = topic.stamp().copied().unwrap_or_default();
-        let seen = self.table.get(topic).map_or(0, |value| value.version.counter());
+        let seen = self.table.get(topic).map(|value| value.version);
         let writer = hash_words([(self.instance.0 >> 64) as u64, self.instance.0 as u64]);
-        let version = Version::new(stamp.time_ms.max(seen.saturating_add(1)), writer);
+        let version = stamp.version.unwrap_or(Version::new(stamp.time_ms, writer).above(seen));
 
         let stamp = Stamp { version: Some(version), is_removal: payload.is_none(), ..stamp };
         let topic = topic.with_stamp(stamp);
@@ -526,6 +565,7 @@ impl Values {
             Message::Exchanged { request, summary, is_saved, is_complete } => {
                 self.on_exchanged(from, request, Answer { summary, is_saved, is_complete }, cx);
             }
+            Message::Sequence { view, step } => self.on_step(from, view, step, cx),
 
             Message::Ask { request, instance, after } if instance == self.instance => {
                 cx.send(from, fetch::changes(request, after, &self.table));

@@ -9,7 +9,6 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use bytes::Bytes;
 use core::ops::Bound;
 
 /// A table takes this multiple of the limits from other nodes, which may have reached them apart from each other (K5).
@@ -31,6 +30,37 @@ pub struct Table {
     bytes: usize,
 }
 
+/// How many values there are, and their size in bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Usage {
+    topics: usize,
+    bytes: usize,
+}
+
+impl Usage {
+    /// Replaces a value, unless that exceeds `factor` times the limits. A change that frees room always passes. None is the
+    /// size of a removal.
+    pub(super) fn replace(
+        self,
+        old: Option<usize>,
+        new: Option<usize>,
+        factor: usize,
+    ) -> Result<Self, Refusal> {
+        let topics = self.topics + usize::from(new.is_some()) - usize::from(old.is_some());
+        let bytes = self.bytes + new.unwrap_or(0) - old.unwrap_or(0);
+
+        if new > Some(VALUE_BYTES_MAX) {
+            Err(Refusal::TooLarge)
+        } else if topics > self.topics.max(factor * TOPICS_MAX) {
+            Err(Refusal::TooMany)
+        } else if bytes > self.bytes.max(factor * BYTES_MAX) {
+            Err(Refusal::Full)
+        } else {
+            Ok(Self { topics, bytes })
+        }
+    }
+}
+
 impl Table {
     /// Returns the value of a topic, or its removal.
     pub fn get(&self, topic: &Topic) -> Option<&Arc<Value>> {
@@ -46,6 +76,22 @@ impl Table {
     pub fn after(&self, topic: Option<&Topic>) -> impl Iterator<Item = &Arc<Value>> {
         let start = topic.map_or(Bound::Unbounded, Bound::Excluded);
         self.numbers.range((start, Bound::Unbounded)).map(|(_, number)| &self.changes[number])
+    }
+
+    /// Like [`Self::after`], for the topics that begin with a text. It does not visit any others.
+    pub fn with_prefix<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&Topic>,
+    ) -> impl Iterator<Item = &'a Arc<Value>> + use<'a> {
+        let start = match (Topic::new(prefix), after) {
+            (Some(first), after) if after < Some(&first) => Bound::Included(first),
+            (_, after) => after.cloned().map_or(Bound::Unbounded, Bound::Excluded),
+        };
+
+        let later = self.numbers.range((start, Bound::Unbounded));
+        let found = later.take_while(move |(topic, _)| topic.as_str().starts_with(prefix));
+        found.map(|(_, number)| &self.changes[number])
     }
 
     /// Returns the values and removals that have changed after this number, with their numbers.
@@ -71,7 +117,7 @@ impl Table {
 
     /// Stores a value, unless its topic has a newer one (K2). Returns whether it did.
     pub fn merge(&mut self, value: Arc<Value>) -> bool {
-        let size = value.payload.as_ref().map(Bytes::len);
+        let size = value.content_size();
         if !self.lacks(&value.topic, value.version)
             || self.check(&value.topic, size, SLACK).is_err()
         {
@@ -114,26 +160,19 @@ impl Table {
         self.get(topic).is_none_or(|known| known.version < version)
     }
 
-    /// Checks a value of this size against `factor` times the limits. A change that frees room always passes.
+    pub(super) fn usage(&self) -> Usage {
+        Usage { topics: self.topics(), bytes: self.bytes }
+    }
+
+    /// Checks a value of this size against `factor` times the limits.
     pub(super) fn check(
         &self,
         topic: &Topic,
         size: Option<usize>,
         factor: usize,
     ) -> Result<(), Refusal> {
-        let Some(size) = size else { return Ok(()) };
-        let replaced = self.get(topic).and_then(|value| value.payload.as_ref());
-        let growth = size.saturating_sub(replaced.map_or(0, Bytes::len));
-
-        if size > VALUE_BYTES_MAX {
-            Err(Refusal::TooLarge)
-        } else if replaced.is_none() && self.topics() >= factor * TOPICS_MAX {
-            Err(Refusal::TooMany)
-        } else if growth > 0 && self.bytes + growth > factor * BYTES_MAX {
-            Err(Refusal::Full)
-        } else {
-            Ok(())
-        }
+        let replaced = self.get(topic).and_then(|value| value.content_size());
+        self.usage().replace(replaced, size, factor).map(drop)
     }
 
     pub(super) fn check_invariants(&self) {

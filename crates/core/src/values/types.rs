@@ -1,5 +1,6 @@
 //! The public types of the protocol for values.
 
+use super::{Batch, Change, Outcome, Round, Step};
 use crate::{
     gossip::{Heard, Ticket, Topic, Version},
     id::{InstanceId, Name},
@@ -17,6 +18,8 @@ pub const BYTES_MAX: usize = 64 << 20;
 pub const REMOVALS_MAX: usize = 100_000;
 /// The most entries of a list in a [`Message`].
 pub const LIST_MAX: usize = 2048;
+/// The size of the numbers and tags of a value in a message, in bytes.
+const FIELD_BYTES: usize = 64;
 
 /// The newest retained message of a topic, or the fact that it was removed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -60,7 +63,17 @@ impl Value {
 
     /// The size of its content, in bytes.
     pub fn bytes(&self) -> usize {
-        self.payload.as_ref().map_or(0, Bytes::len)
+        self.content_size().unwrap_or(0)
+    }
+
+    /// The same, or None for a removal.
+    pub(super) fn content_size(&self) -> Option<usize> {
+        self.payload.as_ref().map(Bytes::len)
+    }
+
+    /// About how many bytes it takes in a message.
+    pub(super) fn size(&self) -> usize {
+        FIELD_BYTES + self.topic.as_str().len() + self.origin.as_str().len() + self.bytes()
     }
 }
 
@@ -165,9 +178,16 @@ pub enum Message {
         /// Whether the sender needs the summary of the receiver.
         answer: bool,
     },
+    /// A step towards confirmed changes or current reads (K14).
+    Sequence {
+        /// The number of the view. Only its members answer.
+        view: u64,
+        /// The step.
+        step: Step,
+    },
 }
 
-/// The timers of the protocol. None runs while all neighbours have the same values, and no exchange is open.
+/// The timers of the protocol. None runs while all neighbours have the same values, and no request is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -178,6 +198,8 @@ pub enum Timer {
     Fetch,
     /// Repeat the request of an exchange.
     Exchange,
+    /// Repeat the steps towards confirmed changes that have no answer.
+    Sequence,
 }
 
 /// What the application can request.
@@ -192,7 +214,7 @@ pub enum Command {
     Set {
         /// Identifies this change among all publications.
         ticket: Ticket,
-        /// The topic, with the time in its stamp.
+        /// The topic, with the time in its stamp. The stamp of a confirmed change also has its version.
         topic: Topic,
         /// The new value. None removes the current one.
         payload: Option<Bytes>,
@@ -209,6 +231,21 @@ pub enum Command {
     Exchange(u64),
     /// Tell the neighbours whether this node may have missed changes in an outage (K7).
     Stale(bool),
+    /// Let the members confirm a change, as soon as this node is one (K14). Answered by [`Event::Decided`].
+    Change {
+        /// Identifies the request. The tickets grow.
+        ticket: Ticket,
+        /// The change.
+        change: Change,
+    },
+    /// Submit the change with this ticket no more, and do not answer it. It may still take effect.
+    Withdraw(Ticket),
+    /// Get all changes that are confirmed by now, as soon as this node is a member. The tickets grow from 1.
+    Read(Ticket),
+    /// Begin with the last batch that an earlier instance has saved. It follows [`Command::Load`].
+    Restore(Batch),
+    /// The batch of this round is on disk.
+    BatchSaved(Round),
 }
 
 /// What the protocol reports.
@@ -238,6 +275,17 @@ pub enum Event {
     },
     /// The exchanges up to this ticket are finished.
     Exchanged(u64),
+    /// A change has ended.
+    Decided {
+        /// Its request.
+        ticket: Ticket,
+        /// How it has ended.
+        outcome: Outcome,
+    },
+    /// The table is current for the reads up to this ticket.
+    Current(Ticket),
+    /// A driver with a disk saves this batch in place of the last one, but not before the earlier [`Event::Changed`].
+    Accepted(Batch),
 }
 
 /// Why a value was refused.

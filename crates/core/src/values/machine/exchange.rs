@@ -1,8 +1,5 @@
-//! Exchanges the table of a member with those of all other members (K10), so that a lock can carry values.
-//!
-//! A holder confirms a change after an exchange, and the next holder reads after one of its own. The first exchange has
-//! brought the change to all members of its view. The second one reads all members of that view or a later one, so it
-//! finds the change as long as one of them has kept it or has got it since.
+//! Exchanges the table of a member with those of all other members (K10). The sequencer of a view begins with that, and so
+//! does a second member that a witness is to vouch for.
 
 use super::{Values, is_saved};
 use crate::{
@@ -15,8 +12,8 @@ use core::time::Duration;
 
 /// The pause between two requests of a round.
 const REPEAT: Duration = Duration::from_millis(250);
-/// One round reads the tables of the others. In a view of two, the next one ends when both disks have those values.
-const ROUNDS_PER_COPY: u8 = 2;
+/// One round reads the tables of the others. The next one ends when all have those values, and a majority has saved them.
+const LEVELLING_ROUNDS: u8 = 2;
 
 /// The exchanges of one node: its own, and those that it answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -26,8 +23,9 @@ pub(super) struct Exchanges {
     requested: u64,
     finished: u64,
     round: Option<Round>,
-    /// How many rounds a copy still needs, if one was requested in this view.
+    /// How many rounds a copy and the sequencer still need, if they have asked in this view.
     copy_rounds: Option<u8>,
+    levelling_rounds: Option<u8>,
     /// The requests of other members that have no final answer yet.
     owed: BTreeMap<NodeId, Owed>,
     /// Whether this node has had all confirmed values at some time since it has become a member (K11).
@@ -70,46 +68,37 @@ struct Owed {
 }
 
 impl Exchanges {
-    fn needs_round(&self) -> bool {
-        self.finished < self.requested || self.copy_rounds.is_some_and(|left| left > 0)
+    pub(super) fn view(&self) -> Option<u64> {
+        self.members.as_ref().map(|it| it.view)
     }
-}
 
-impl Values {
-    /// Takes the view of the node with this id, or None while it is no member.
-    pub(crate) fn on_view(&mut self, view: Option<&View>, id: NodeId, cx: &mut Cx<'_>) {
-        let exchanges = &mut self.exchanges;
-        if exchanges.members.as_ref().map(|it| it.view) == view.map(|it| it.number) {
-            return;
-        }
-
-        exchanges.members = view.map(|view| Members {
+    /// Takes a new view of the node with this id, or None if the node is no longer a member.
+    pub(super) fn on_view(&mut self, view: Option<&View>, id: NodeId) {
+        self.members = view.map(|view| Members {
             view: view.number,
             others: view.members.iter().map(|it| it.id).filter(|other| *other != id).collect(),
         });
-        exchanges.is_complete &= view.is_some();
+        self.is_complete &= view.is_some();
 
         // Answers count for one view. The members that remain are asked again.
-        exchanges.round = None;
-        exchanges.copy_rounds = None;
-        exchanges.owed.clear();
-        self.advance_exchanges(cx);
+        self.round = None;
+        self.copy_rounds = None;
+        self.levelling_rounds = None;
+        self.owed.clear();
     }
 
-    /// Begins to copy the values that the other one of two members has now, once per view (W2).
-    pub(crate) fn request_copy(&mut self, cx: &mut Cx<'_>) {
-        self.exchanges.copy_rounds.get_or_insert(ROUNDS_PER_COPY);
-        self.advance_exchanges(cx);
+    pub(super) fn has_copy(&self) -> bool {
+        self.copy_rounds == Some(0)
     }
 
-    /// Whether that copy is on the own disk. Later changes do not delay it.
-    pub(crate) fn has_copy(&self) -> bool {
-        self.exchanges.copy_rounds == Some(0)
+    /// Whether all members have the values that any of them had at [`Values::request_levelling`].
+    pub(super) fn is_level(&self) -> bool {
+        self.levelling_rounds == Some(0)
     }
 
     /// Returns the members that have not answered the open round, or else those that have not saved it.
-    pub(crate) fn awaited_members(&self) -> Vec<NodeId> {
-        let Exchanges { members: Some(members), round: Some(round), .. } = &self.exchanges else {
+    pub(super) fn awaited_members(&self) -> Vec<NodeId> {
+        let Exchanges { members: Some(members), round: Some(round), .. } = self else {
             return Vec::new();
         };
 
@@ -118,6 +107,26 @@ impl Values {
             round.answers.get(member).is_none_or(|answer| has_all_answers && !answer.is_saved)
         };
         members.others.iter().copied().filter(is_awaited).collect()
+    }
+
+    fn needs_round(&self) -> bool {
+        self.finished < self.requested || self.copy_rounds.max(self.levelling_rounds) > Some(0)
+    }
+}
+
+impl Values {
+    /// Begins to copy the values that the other one of two members has now, once per view (W2).
+    pub(crate) fn request_copy(&mut self, cx: &mut Cx<'_>) {
+        self.exchanges.copy_rounds.get_or_insert(LEVELLING_ROUNDS);
+        self.advance_exchanges(cx);
+        self.advance_sequence(cx);
+    }
+
+    pub(super) fn request_levelling(&mut self, cx: &mut Cx<'_>) {
+        // The answers in an open round may be older than this request.
+        self.exchanges.round = None;
+        self.exchanges.levelling_rounds = Some(LEVELLING_ROUNDS);
+        self.advance_exchanges(cx);
     }
 
     pub(super) fn request_exchange(&mut self, ticket: u64) {
@@ -255,8 +264,12 @@ impl Values {
 
         self.exchanges.is_complete = true;
         self.exchanges.finished = round.ticket;
-        self.exchanges.copy_rounds = self.exchanges.copy_rounds.map(|left| left.saturating_sub(1));
         self.exchanges.round = None;
+
+        let Exchanges { copy_rounds, levelling_rounds, .. } = &mut self.exchanges;
+        for left in copy_rounds.iter_mut().chain(levelling_rounds) {
+            *left = left.saturating_sub(1);
+        }
 
         cx.cancel_timer(Timer::Exchange);
         cx.emit(Event::Exchanged(self.exchanges.finished));
@@ -278,7 +291,7 @@ impl Values {
         let is_durable = 2 * disks > others.len() + 1 || disks == keepers().count() + 1;
 
         // K11: if all members are new, a missing value may have been confirmed before they came. A complete member has
-        // taken part in each exchange since, so a value that it lacks was never confirmed.
+        // taken part in each round since, so a value that it lacks was never confirmed.
         let has_witness =
             self.exchanges.is_complete || answers().any(|(_, answer)| answer.is_complete);
         has_read_all && is_durable && (has_witness || self.missing.is_empty())

@@ -15,7 +15,7 @@ fn view(number: u64) -> View {
 fn install(node: &mut Driver<Values>, view: &View) -> Vec<EffectOf<Values>> {
     let mut effects = Vec::new();
     let mut cx = Context::new(node.now, &mut node.rng, &mut effects);
-    node.machine.on_view(Some(view), id(0), &mut cx);
+    node.machine.on_view(Some((1, view)), id(0), &mut cx);
     effects
 }
 
