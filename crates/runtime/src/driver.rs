@@ -135,8 +135,8 @@ enum Wakeup {
     HoldsSaved(Result<u64, StorageError>),
     /// The last change of a job in a save, and whether the save has succeeded.
     JobsSaved((u64, bool)),
-    /// The last change of a value that is on disk.
-    ValuesSaved(u64),
+    /// The report that changes of values are on disk.
+    ValuesSaved(values::Command),
     /// The result of a test of the disk.
     DiskTested(Command),
     /// The state of the application at a position, or `None` if it refused the request.
@@ -259,9 +259,7 @@ impl Driver {
             Wakeup::JobsSaved((change, is_ok)) => {
                 executor.command(Command::Scheduler(scheduler::Command::Saved { change, is_ok }));
             }
-            Wakeup::ValuesSaved(change) => {
-                executor.command(Command::Values(values::Command::Saved(change)));
-            }
+            Wakeup::ValuesSaved(report) => executor.command(Command::Values(report)),
             Wakeup::Appended(Err(error)) | Wakeup::HoldsSaved(Err(error)) => {
                 executor.on_storage_error(error);
             }

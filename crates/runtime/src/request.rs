@@ -21,6 +21,7 @@ use roundelay_core::{
     roles, scheduler, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
+    values,
 };
 use std::{
     sync::Arc,
@@ -78,7 +79,11 @@ pub(crate) enum Request {
     /// Answers when all values are in the data directory, or with the reason why they are not.
     SaveValues(Reply<(), String>),
     /// A command about values that has no answer.
-    Values(roundelay_core::values::Command),
+    Values(values::Command),
+    /// Lets the members confirm a change.
+    ChangeValue { ticket: u64, change: values::Change, reply: oneshot::Sender<values::Outcome> },
+    /// Gives up waiting for that.
+    WithdrawChange { ticket: u64 },
     /// Removes a dead member from the member list.
     Forget { member: Name, reply: Reply<(), ForgetError> },
     /// Adds a neighbor for gossip.
@@ -139,6 +144,11 @@ pub(crate) enum Publication {
         deadline: Option<Duration>,
         reply: Reply<u64, RetainError>,
     },
+    /// A value that the members have confirmed.
+    Confirmed {
+        value: Arc<values::Value>,
+        reply: Reply<u64, RetainError>,
+    },
 }
 
 impl Publish {
@@ -156,6 +166,7 @@ impl Publication {
                 payload.len()
             }
             Self::Value { payload: None, .. } => 0,
+            Self::Confirmed { value, .. } => value.bytes(),
         }
     }
 }

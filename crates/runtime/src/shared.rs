@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) values_end: watch::Sender<u64>,
     /// The ticket of the last finished exchange of values.
     pub(crate) exchanged: watch::Sender<u64>,
+    /// The ticket of the last read for which the values are current.
+    pub(crate) current: watch::Sender<u64>,
     pub(crate) progress: ProgressWatch,
     pub(crate) job_watchers: JobWatchers,
     /// Whether the table of holds had an entry at the last timer.
@@ -132,6 +134,7 @@ impl Shared {
             wants_fifo: AtomicBool::new(false),
             values_end: watch::Sender::new(0),
             exchanged: watch::Sender::new(0),
+            current: watch::Sender::new(0),
             progress: ProgressWatch::default(),
             job_watchers: JobWatchers::default(),
             has_holds: watch::Sender::default(),

@@ -16,6 +16,8 @@
 //! # }
 //! ```
 
+mod confirmed;
+
 pub use roundelay_core::values::{BYTES_MAX, TOPICS_MAX, VALUE_BYTES_MAX, Value, Version};
 
 use crate::{
@@ -65,8 +67,9 @@ pub enum RetainError {
 }
 
 impl RetainError {
+    #[doc(hidden)]
     #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of refusal needs an arm")]
-    pub(crate) fn from_refusal(refusal: Refusal) -> Self {
+    pub fn from_refusal(refusal: Refusal) -> Self {
         match refusal {
             Refusal::TooLarge => Self::TooLarge,
             Refusal::TooMany => Self::TooMany,
@@ -123,9 +126,7 @@ impl Node {
     /// Returns the value of a topic, as far as this node knows it. A node that has just started may not have
     /// [caught up](Node::has_caught_up) yet.
     pub async fn value(&self, topic: &Topic) -> Option<Arc<Value>> {
-        let topic = topic.clone();
-        let value = self.inspect(move |core| core.values()?.table().get(&topic).cloned()).await;
-        value.filter(|value| value.payload.is_some())
+        self.last_change(topic).await.filter(|value| value.payload.is_some())
     }
 
     /// Waits until the data directory, if there is one, has all values that this node knows.

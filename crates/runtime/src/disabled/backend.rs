@@ -50,10 +50,15 @@ pub(super) fn read_values<T>(
     match *database {}
 }
 
+pub(super) fn read_batch(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
+    match *database {}
+}
+
 pub(super) fn write_values<'a>(
     database: &Database,
     _: &Path,
     _: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
+    _: Option<Vec<u8>>,
 ) -> Result<()> {
     match *database {}
 }

@@ -130,7 +130,10 @@ impl Executor {
 
         if self.shared.services.values {
             let saved = self.data_dir.values().map(ValueFile::take_saved).unwrap_or_default();
-            self.command(Command::Values(values::Command::Load(saved)));
+            self.command(Command::Values(values::Command::Load(saved.values)));
+            if let Some(batch) = saved.batch {
+                self.command(Command::Values(values::Command::Restore(batch)));
+            }
             self.announce_values();
 
             if self.data_dir.values().is_some() {
@@ -574,6 +577,15 @@ impl Executor {
                 self.application.replies().on_value_refused(ticket, error);
             }
             values::Event::Exchanged(ticket) => _ = self.shared.exchanged.send_replace(ticket),
+            values::Event::Accepted(batch) => {
+                if let Some(file) = file {
+                    file.save_batch(batch);
+                }
+            }
+            values::Event::Decided { ticket, outcome } => {
+                self.application.replies().on_change_decided(ticket, outcome);
+            }
+            values::Event::Current(ticket) => _ = self.shared.current.send_replace(ticket),
             // The stack consumes this event itself.
             values::Event::Publish { .. } => {}
             _ => unreachable!("the core has the same version, so all its events are listed"),

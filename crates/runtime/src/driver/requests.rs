@@ -139,6 +139,17 @@ impl RequestHandler {
                 replies.await_value(ticket, reply);
                 Command::Values(values::Command::Set { ticket, topic, payload })
             }
+            Publication::Confirmed { value, reply } => {
+                replies.await_value(ticket, reply);
+                stamp.time_ms = value.time_ms;
+                stamp.version = Some(value.version);
+                let topic = topic.with_stamp(stamp);
+                Command::Values(values::Command::Set {
+                    ticket,
+                    topic,
+                    payload: value.payload.clone(),
+                })
+            }
         };
         executor.command(command);
     }
@@ -220,10 +231,11 @@ impl RequestHandler {
             Request::Unfollow { sequence } => unfollow(sequence, executor),
             Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed(executor))),
             Request::Values(command) => executor.command(Command::Values(command)),
-            Request::SaveValues(reply) => match executor.data_dir().values() {
-                Some(file) => file.confirm(reply),
-                None => drop(reply.send(Ok(()))),
-            },
+            Request::ChangeValue { ticket, change, reply } => {
+                submit(ticket, change, reply, executor);
+            }
+            Request::WithdrawChange { ticket } => withdraw(ticket, executor),
+            Request::SaveValues(reply) => save_values(reply, executor),
             Request::Forget { member, reply } => drop(reply.send(self.forget(&member, executor))),
             Request::AddNeighbor { name, address } => {
                 self.shared.learn(&name);
@@ -364,6 +376,28 @@ fn abandon_hold(
         let holds::Hold { lock, id, .. } = *hold;
         let release = holds::Command::Release { ticket, lock, id, is_holder: true };
         executor.command(Command::Holds(release));
+    }
+}
+
+fn submit(
+    ticket: u64,
+    change: values::Change,
+    reply: oneshot::Sender<values::Outcome>,
+    executor: &mut Executor,
+) {
+    executor.application().replies().await_change(ticket, reply);
+    executor.command(Command::Values(values::Command::Change { ticket, change }));
+}
+
+fn withdraw(ticket: u64, executor: &mut Executor) {
+    executor.application().replies().on_change_decided(ticket, values::Outcome::Unknown);
+    executor.command(Command::Values(values::Command::Withdraw(ticket)));
+}
+
+fn save_values(reply: oneshot::Sender<Result<(), String>>, executor: &mut Executor) {
+    match executor.data_dir().values() {
+        Some(file) => file.confirm(reply),
+        None => drop(reply.send(Ok(()))),
     }
 }
 

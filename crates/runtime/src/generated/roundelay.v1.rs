@@ -457,7 +457,7 @@ pub struct Values {
     /// The number of a request, which its answer repeats.
     #[prost(fixed64, tag = "1")]
     pub request: u64,
-    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "values::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub body: ::core::option::Option<values::Body>,
 }
 /// Nested message and enum types in `Values`.
@@ -491,7 +491,153 @@ pub mod values {
         /// Answers "exchange" once the sender has those values, and again once it has saved them.
         #[prost(message, tag = "11")]
         Exchanged(super::ValuesExchanged),
+        #[prost(message, tag = "12")]
+        Step(super::ValueStep),
     }
+}
+/// What the sequencer of a view and its members send to each other, to confirm changes of values.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueStep {
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    /// The number of the submission or round, if the step has one.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+    #[prost(oneof = "value_step::Kind", tags = "3, 4, 5, 6, 7, 8, 9")]
+    pub kind: ::core::option::Option<value_step::Kind>,
+}
+/// Nested message and enum types in `ValueStep`.
+pub mod value_step {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "3")]
+        Submit(super::ValueSubmission),
+        /// The sender keeps no values.
+        #[prost(bool, tag = "4")]
+        Decline(bool),
+        #[prost(bool, tag = "5")]
+        Collect(bool),
+        #[prost(message, tag = "6")]
+        Collected(super::ValuesCollected),
+        #[prost(message, tag = "7")]
+        Propose(super::ValueProposal),
+        /// Whether the sender has also saved the batch.
+        #[prost(bool, tag = "8")]
+        Accept(bool),
+        #[prost(bool, tag = "9")]
+        Commit(bool),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueSubmission {
+    #[prost(message, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<SubmittedValue>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmittedValue {
+    /// The version is the lowest one that the change may get.
+    #[prost(message, optional, tag = "1")]
+    pub value: ::core::option::Option<TopicValue>,
+    /// Whether the last change of the topic has to be "base". Without a base, there must be none.
+    #[prost(bool, tag = "2")]
+    pub has_condition: bool,
+    #[prost(message, optional, tag = "3")]
+    pub base: ::core::option::Option<Version>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValuesCollected {
+    #[prost(message, optional, tag = "1")]
+    pub batch: ::core::option::Option<ValueBatch>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueProposal {
+    /// Whether the round has a batch, which may be empty.
+    #[prost(bool, tag = "1")]
+    pub has_batch: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub values: ::prost::alloc::vec::Vec<TopicValue>,
+    /// Whether the round includes the submission of the receiver, which may be empty.
+    #[prost(bool, tag = "3")]
+    pub has_submission: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub outcomes: ::prost::alloc::vec::Vec<ValueOutcome>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValueOutcome {
+    #[prost(enumeration = "value_outcome::Kind", tag = "1")]
+    pub kind: i32,
+    #[prost(message, optional, tag = "2")]
+    pub version: ::core::option::Option<Version>,
+    /// Whether the topic had a value before the change.
+    #[prost(bool, tag = "3")]
+    pub had_value: bool,
+}
+/// Nested message and enum types in `ValueOutcome`.
+pub mod value_outcome {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unknown = 0,
+        Done = 1,
+        Repeated = 2,
+        Moved = 3,
+        TooLarge = 4,
+        TooMany = 5,
+        Full = 6,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "UNKNOWN",
+                Self::Done => "DONE",
+                Self::Repeated => "REPEATED",
+                Self::Moved => "MOVED",
+                Self::TooLarge => "TOO_LARGE",
+                Self::TooMany => "TOO_MANY",
+                Self::Full => "FULL",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNKNOWN" => Some(Self::Unknown),
+                "DONE" => Some(Self::Done),
+                "REPEATED" => Some(Self::Repeated),
+                "MOVED" => Some(Self::Moved),
+                "TOO_LARGE" => Some(Self::TooLarge),
+                "TOO_MANY" => Some(Self::TooMany),
+                "FULL" => Some(Self::Full),
+                _ => None,
+            }
+        }
+    }
+}
+/// The last changes that a member has accepted. The table "batch" of "values.redb" has one, after a checksum.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ValueBatch {
+    /// The origin of the group.
+    #[prost(fixed64, tag = "1")]
+    pub group: u64,
+    #[prost(uint64, tag = "2")]
+    pub view: u64,
+    #[prost(uint64, tag = "3")]
+    pub round: u64,
+    #[prost(message, repeated, tag = "4")]
+    pub values: ::prost::alloc::vec::Vec<TopicValue>,
 }
 /// Asks another member of this view to read the table of the sender.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -508,7 +654,7 @@ pub struct ValuesExchanged {
     pub summary: ::core::option::Option<ValueSummary>,
     #[prost(bool, tag = "2")]
     pub is_saved: bool,
-    /// Whether the sender has all values that were confirmed under a lock.
+    /// Whether the sender has all values that were confirmed.
     #[prost(bool, tag = "3")]
     pub is_complete: bool,
 }

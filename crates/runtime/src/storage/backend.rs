@@ -22,8 +22,9 @@ const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node"
 const KEY: &str = "view";
 /// This table exists only while it has rows.
 const HOLDS: Rows = TableDefinition::new("holds");
-/// This table has a file of its own.
+/// These tables have a file of their own. The second one has at most one row.
 const VALUES: Rows = TableDefinition::new("values");
+const BATCH: Rows = TableDefinition::new("batch");
 /// The size of redb's cache, in bytes. A record needs less.
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -95,14 +96,23 @@ pub(super) fn read_values<T>(
     get_rows(database, VALUES, |_, row| decode(row)).map_err(|error| explain(error, "read", path))
 }
 
-/// Replaces or removes rows. Only one of them has to be in memory at a time.
+pub(super) fn read_batch(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
+    let rows = get_rows(database, BATCH, |_, row| row.to_vec());
+    Ok(rows.map_err(|error| explain(error, "read", path))?.pop())
+}
+
+/// Replaces or removes rows, and replaces the batch if one is given. Only one row has to be in memory at a time.
 pub(super) fn write_values<'a>(
     database: &Database,
     path: &Path,
     rows: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
+    batch: Option<Vec<u8>>,
 ) -> Result<()> {
-    commit(database, path, Phases::Two, |transaction| change_rows(transaction, VALUES, rows))
-        .map_err(|error| explain(error, "write", path))
+    let change = |transaction: &WriteTransaction| {
+        change_rows(transaction, VALUES, rows)?;
+        change_rows(transaction, BATCH, batch.into_iter().map(|row| (&b""[..], Some(row))))
+    };
+    commit(database, path, Phases::Two, change).map_err(|error| explain(error, "write", path))
 }
 
 /// Appends an entry to `bytes`.

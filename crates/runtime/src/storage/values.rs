@@ -14,11 +14,18 @@ use crate::{
     request::Reply,
     wire::{
         v1,
-        values::{from_value, to_value},
+        values::{
+            from_value,
+            steps::{from_batch, to_batch},
+            to_value,
+        },
     },
 };
 use prost::Message as _;
-use roundelay_core::{gossip::Topic, values::Value};
+use roundelay_core::{
+    gossip::Topic,
+    values::{Batch, Command, Value},
+};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -37,18 +44,28 @@ pub(super) const FILE: &str = "values.redb";
 
 /// The file of a running node. Dropping it waits until the last change is written.
 pub(crate) struct ValueFile {
-    /// The values of the previous instance, until the driver takes them.
-    saved: Vec<Arc<Value>>,
-    /// The last mark that was set, and those that have reached the disk.
+    /// The content that the previous instance has left, until the driver takes it.
+    saved: Saved,
+    /// The last mark that was set.
     marked: u64,
-    durable: UnboundedReceiver<u64>,
+    /// Tells the core which marks and batches have reached the disk.
+    durable: UnboundedReceiver<Command>,
     is_failing: Arc<AtomicBool>,
     writer: BatchWriter<Job>,
+}
+
+/// The content of the file.
+#[derive(Default)]
+pub(crate) struct Saved {
+    pub(crate) values: Vec<Arc<Value>>,
+    pub(crate) batch: Option<Batch>,
 }
 
 enum Job {
     /// Replaces the row of a topic, or removes it.
     Change(Topic, Option<Arc<Value>>),
+    /// Replaces the last accepted batch.
+    Batch(Batch),
     /// The number of the last change so far.
     Mark(u64),
     /// Answers when all earlier changes are on disk, or with the reason why they are not.
@@ -62,9 +79,10 @@ struct Writer {
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
-    /// The last mark, until it is on disk.
+    /// The last batch and the last mark, until they are on disk.
+    batch: Option<Batch>,
     mark: Option<u64>,
-    durable: UnboundedSender<u64>,
+    durable: UnboundedSender<Command>,
     is_failing: Arc<AtomicBool>,
     waiting: Vec<Reply<(), String>>,
 }
@@ -75,7 +93,7 @@ impl ValueFile {
         let saved = match load(&path) {
             Err(StorageError::Damaged { reason, .. }) => {
                 set_damaged_aside(&path, CONTENT, &reason)?;
-                Vec::new()
+                Saved::default()
             }
             loaded => loaded?,
         };
@@ -87,6 +105,7 @@ impl ValueFile {
             dir_check,
             database: None,
             unsaved: BTreeMap::new(),
+            batch: None,
             mark: None,
             durable: reports,
             is_failing: Arc::clone(&is_failing),
@@ -98,13 +117,18 @@ impl ValueFile {
         Ok(Self { saved, marked: 0, durable, is_failing, writer })
     }
 
-    pub(crate) fn take_saved(&mut self) -> Vec<Arc<Value>> {
+    pub(crate) fn take_saved(&mut self) -> Saved {
         std::mem::take(&mut self.saved)
     }
 
     /// Saves a value or its removal in the background.
     pub(crate) fn save(&self, value: Arc<Value>) {
         self.writer.send(Job::Change(value.topic.clone(), Some(value)));
+    }
+
+    /// Saves a batch in place of the last one, together with all earlier changes.
+    pub(crate) fn save_batch(&self, batch: Batch) {
+        self.writer.send(Job::Batch(batch));
     }
 
     pub(crate) fn forget(&self, topic: Topic) {
@@ -118,8 +142,8 @@ impl ValueFile {
         }
     }
 
-    /// Returns a mark that has reached the disk.
-    pub(crate) fn poll_saved(&mut self, cx: &mut Context<'_>) -> Poll<u64> {
+    /// Returns the command that reports the next mark or batch that has reached the disk.
+    pub(crate) fn poll_saved(&mut self, cx: &mut Context<'_>) -> Poll<Command> {
         ready!(self.durable.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 
@@ -145,22 +169,24 @@ impl Store for Writer {
     fn add(&mut self, job: Job) {
         match job {
             Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
+            Job::Batch(batch) => self.batch = Some(batch),
             Job::Mark(change) => self.mark = Some(change),
             Job::Confirm(reply) => self.waiting.push(reply),
         }
     }
 
     fn write(&mut self, _is_last: bool) -> Result<(), StorageError> {
-        if self.unsaved.is_empty() {
+        if self.unsaved.is_empty() && self.batch.is_none() {
             return Ok(());
         }
 
         let rows = self.unsaved.iter().map(|(topic, value)| {
             (topic.as_str().as_bytes(), value.as_ref().map(|value| seal(&from_value(value))))
         });
+        let batch = self.batch.as_ref().map(|batch| seal(&from_batch(batch)));
 
         let database = self.database.take().map_or_else(|| open(&self.path), Ok)?;
-        backend::write_values(&database, &self.path, rows)?;
+        backend::write_values(&database, &self.path, rows, batch)?;
         self.database = Some(database);
         self.dir_check.check()?;
         self.unsaved.clear();
@@ -170,9 +196,12 @@ impl Store for Writer {
     fn report(&mut self, written: &Result<(), StorageError>) {
         self.is_failing.store(written.is_err(), Ordering::Relaxed);
 
-        if let Some(mark) = self.mark.take_if(|_| written.is_ok()) {
-            // An error means that the node has stopped.
-            let _ = self.durable.send(mark);
+        if written.is_ok() {
+            let batch = self.batch.take().map(|batch| Command::BatchSaved(batch.round));
+            for report in batch.into_iter().chain(self.mark.take().map(Command::Saved)) {
+                // An error means that the node has stopped.
+                drop(self.durable.send(report));
+            }
         }
         for reply in self.waiting.drain(..) {
             drop(reply.send(written.as_ref().copied().map_err(ToString::to_string)));
@@ -194,24 +223,30 @@ fn open(path: &Path) -> Result<backend::Database, StorageError> {
     backend::open(path)
 }
 
-fn load(path: &Path) -> Result<Vec<Arc<Value>>, StorageError> {
+fn load(path: &Path) -> Result<Saved, StorageError> {
     if !path.try_exists().map_err(failed("read", path))? {
-        return Ok(Vec::new());
+        return Ok(Saved::default());
     }
 
-    let decode = |row: &[u8]| to_value(&v1::TopicValue::decode(unseal(row)?).ok()?).ok();
-    let rows = backend::read_values(&backend::open(path)?, path, decode)?;
-    let values = rows.into_iter().collect::<Option<_>>();
+    let database = backend::open(path)?;
+    let damaged =
+        || StorageError::Damaged { path: path.to_owned(), reason: "a value is not valid".into() };
 
-    let reason = "a value is not valid".to_owned();
-    values.ok_or_else(|| StorageError::Damaged { path: path.to_owned(), reason })
+    let decode = |row: &[u8]| to_value(&v1::TopicValue::decode(unseal(row)?).ok()?).ok();
+    let rows = backend::read_values(&database, path, decode)?;
+    let values = rows.into_iter().collect::<Option<_>>().ok_or_else(damaged)?;
+
+    let decode = |row: Vec<u8>| to_batch(&v1::ValueBatch::decode(unseal(&row)?).ok()?).ok();
+    let row = backend::read_batch(&database, path)?;
+    let batch = row.map(|row| decode(row).ok_or_else(damaged)).transpose()?;
+    Ok(Saved { values, batch })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::name;
-    use roundelay_core::values::Version;
+    use roundelay_core::values::{Round, Version};
     use std::fs;
     use tokio::sync::oneshot;
 
@@ -244,7 +279,26 @@ mod tests {
         file.forget(Topic::new("c").unwrap());
         drop(file);
 
-        assert_eq!(opened(dir.path()).take_saved(), last);
+        assert_eq!(opened(dir.path()).take_saved().values, last);
+    }
+
+    #[test]
+    fn last_batch_is_saved_apart_from_the_values() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = opened(dir.path());
+        let batch = |number| Batch {
+            group: 7,
+            round: Round { view: 2, number },
+            values: vec![value("a", number, Some("x"))],
+        };
+
+        file.save_batch(batch(1));
+        assert_eq!(confirmed(&file), Ok(()));
+        file.save_batch(batch(2));
+        drop(file);
+
+        let saved = opened(dir.path()).take_saved();
+        assert_eq!((saved.values, saved.batch), (vec![], Some(batch(2))));
     }
 
     #[test]
@@ -259,7 +313,7 @@ mod tests {
         fs::remove_dir(obstacle).unwrap();
         drop(file);
 
-        assert_eq!(opened(dir.path()).take_saved().len(), 1);
+        assert_eq!(opened(dir.path()).take_saved().values.len(), 1);
     }
 
     #[test]
@@ -279,7 +333,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), "not a database").unwrap();
 
-        assert_eq!(opened(dir.path()).take_saved(), []);
+        assert_eq!(opened(dir.path()).take_saved().values, []);
         assert!(dir.path().join("values.redb.damaged").exists());
     }
 }

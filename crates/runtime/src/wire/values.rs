@@ -1,5 +1,7 @@
 //! Encodes and validates values, and the stamps of rumors.
 
+pub(crate) mod steps;
+
 use super::{
     fields::{Checked, IfKnown, WireError, check, from_instance, required, to_instance, to_name},
     v1::{self, values::Body},
@@ -45,6 +47,7 @@ pub(super) fn from_values(message: &Message) -> v1::Values {
             let summary = summary.map(|summary| from_summary(summary, false));
             (request, Body::Exchanged(v1::ValuesExchanged { summary, is_saved, is_complete }))
         }
+        Message::Sequence { view, ref step } => (0, Body::Step(steps::from_step(view, step))),
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -83,6 +86,7 @@ pub(super) fn to_values(message: v1::Values) -> IfKnown<Message> {
             let summary = summary.as_ref().map(to_summary).transpose()?;
             Message::Exchanged { request, summary, is_saved, is_complete }
         }
+        Body::Step(step) => Message::Sequence { view: step.view, step: steps::to_step(step)? },
     }))
 }
 

@@ -8,7 +8,7 @@ use crate::{
 };
 use foldhash::fast::RandomState;
 use roundelay_core::{
-    NodeId, View, bootstrap, change::ForceError, holders, holds, scheduler, tokenring,
+    NodeId, View, bootstrap, change::ForceError, holders, holds, scheduler, tokenring, values,
 };
 use std::{collections::HashMap, mem};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -20,6 +20,7 @@ pub(crate) struct Replies {
     sends: HashMap<u64, Receipt, RandomState>,
     publications: ByTicket<Result<u64, PublishError>>,
     values: ByTicket<Result<u64, RetainError>>,
+    changes: ByTicket<values::Outcome>,
     jobs: ByTicket<scheduler::Answer>,
     holds: ByTicket<holds::Answer>,
     holders: HashMap<u64, mpsc::Sender<(NodeId, holders::Clients)>>,
@@ -165,6 +166,14 @@ impl Replies {
             Some(reply) => _ = reply.send(Err(error)),
             None => self.on_value_refused(ticket, error.into()),
         }
+    }
+
+    pub(crate) fn await_change(&mut self, ticket: u64, reply: oneshot::Sender<values::Outcome>) {
+        self.changes.insert(ticket, reply);
+    }
+
+    pub(crate) fn on_change_decided(&mut self, ticket: u64, outcome: values::Outcome) {
+        answer(&mut self.changes, ticket, outcome);
     }
 
     pub(crate) fn on_value_refused(&mut self, ticket: u64, error: RetainError) {

@@ -147,7 +147,7 @@ mod tests {
     #[tokio::test]
     async fn node_stops_when_a_save_fails() {
         let failure = failure_with(|saver| saver.storage = stored_until(Power::Until(0)).into());
-        let failure = failure.await;
+        let failure = Box::pin(failure).await;
         assert!(failure.contains("cannot write view.redb: "), "{failure}");
     }
 
@@ -158,7 +158,7 @@ mod tests {
             saver.timeout_seconds = 2;
         };
 
-        let failure = failure_with(hang).await;
+        let failure = Box::pin(failure_with(hang)).await;
         assert!(failure.contains("view.redb: the disk did not respond for 2 s"), "{failure}");
     }
 

@@ -4,7 +4,7 @@ use super::*;
 use roundelay_core::{
     gossip::{Content, Origin, Rumor, Stamp, Topic, Version},
     id::MessageId,
-    values::{self, Summary, VALUE_BYTES_MAX, Value},
+    values::{self, Base, Batch, Change, Round, Step, Summary, VALUE_BYTES_MAX, Value},
 };
 
 impl Random {
@@ -13,7 +13,8 @@ impl Random {
         let instance = self.instance();
         let summary = Summary::new(instance, number, hash, self.flag());
 
-        match self.below(11) {
+        match self.below(16) {
+            11.. => values::Message::Sequence { view: number, step: self.value_step(request) },
             0 => values::Message::Summary { summary, answer: self.flag() },
             1 => values::Message::Confirm(summary),
             6 => values::Message::Leaving(summary),
@@ -36,6 +37,47 @@ impl Random {
                 let values = self.list(0..=5, |random| random.retained().into());
                 values::Message::Values { request, covered: number, values }
             }
+        }
+    }
+
+    fn value_step(&mut self, round: u64) -> Step {
+        let values = self.list(0..=5, |random| random.retained().into());
+
+        match self.below(7) {
+            0 => {
+                let change = |value| {
+                    let base = self.maybe(|it| Base::of(it.maybe(Self::version)));
+                    Change { value, base: base.unwrap_or(Base::Any) }
+                };
+                Step::Submit { number: round, changes: values.into_iter().map(change).collect() }
+            }
+            1 => Step::Decline,
+            2 => Step::Collect,
+            3 => {
+                let [group, view] = self.numbers();
+                let batch = Batch { group, round: Round { view, number: round }, values };
+                Step::Collected(self.flag().then_some(batch))
+            }
+            4 => {
+                let outcomes = self.maybe(|it| it.list(0..=5, Self::value_outcome));
+                Step::Propose { round, values: self.flag().then_some(values), outcomes }
+            }
+            5 => Step::Accept { round, is_saved: self.flag() },
+            _ => Step::Commit(round),
+        }
+    }
+
+    fn value_outcome(&mut self) -> values::Outcome {
+        use values::{Outcome, Refusal};
+
+        match self.below(7) {
+            0 => Outcome::Done { version: self.version(), had_value: self.flag() },
+            1 => Outcome::Repeated(self.version()),
+            2 => Outcome::Moved { version: self.maybe(Self::version), has_value: self.flag() },
+            3 => Outcome::Refused(Refusal::TooLarge),
+            4 => Outcome::Refused(Refusal::TooMany),
+            5 => Outcome::Refused(Refusal::Full),
+            _ => Outcome::Unknown,
         }
     }
 
