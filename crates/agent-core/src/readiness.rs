@@ -229,7 +229,7 @@ impl Readiness {
                 Reason::Leaving.when(self.hands_over)?;
                 self.next_version(facts)
             }
-            Need::RetainUnderLock => {
+            Need::RetainConfirmed => {
                 self.check(Need::Publish, facts)?;
                 self.next_version(facts)
             }

@@ -2,10 +2,12 @@
 
 mod batch;
 mod confirmations;
+mod confirmed;
 mod earlier_ids;
-mod exchange;
+mod holder;
 pub(crate) mod publishing;
 pub(crate) mod repetition;
+mod rounds;
 pub(crate) mod rumor_log;
 mod sending;
 pub(crate) mod streaming;
@@ -22,7 +24,7 @@ use roundelay::{
     core::gossip,
 };
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{invalid, random_id, refused, topic, unavailable, unknown, v1};
+use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
 use std::{
@@ -48,8 +50,6 @@ pub(crate) struct Messages {
     node: Node,
     group: Arc<GroupState>,
     log: Arc<MessageLog>,
-    /// Tells clients which run of the agent has made an exchange. It is never 0.
-    instance: u64,
     pub(crate) rumors: RumorLog,
     pub(crate) subscribers: Subscribers,
     pub(crate) earlier_ids: EarlierIds,
@@ -82,7 +82,6 @@ impl Messages {
             log,
             node,
             group,
-            instance: random_id().max(1),
             closing: Shutdown::new(),
             flushed: watch::Sender::new(None),
             published: AtomicU64::new(0),

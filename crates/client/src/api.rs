@@ -2,6 +2,7 @@
 
 mod blocks;
 pub mod confine;
+mod conflict;
 pub mod cursor;
 mod errors;
 pub mod grace;
@@ -12,6 +13,7 @@ pub mod protocol;
 pub mod readiness;
 mod topics;
 
+pub use conflict::{conflict, conflict_in};
 pub use errors::{
     Failure, OUTCOME, REFUSED, UNKNOWN, invalid, refused, unavailable, unknown, with_outcome,
 };

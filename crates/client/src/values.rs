@@ -100,8 +100,7 @@ async fn ask_under_lock(
 ) -> anyhow::Result<v1::ValuesResponse> {
     let mut calls = link.agent.calls.clone();
     let exchanged_by = exchanges.made_by(&request.topic, request.is_pattern);
-    let call =
-        calls.values(v1::ValuesRequest { under_lock: true, exchanged_by, ..request.clone() });
+    let call = calls.values(request.clone());
 
     // The holder waits for the members, and for a restart of its agent, as long as it would for a change.
     let answer = calls::long_call(&link.agent, call).await?;
@@ -110,6 +109,6 @@ async fn ask_under_lock(
         answer => link.check(answer)?.into_inner(),
     };
 
-    exchanges.note(&request.topic, request.is_pattern, page.exchanged_by);
+    exchanges.note(&request.topic, request.is_pattern, exchanged_by);
     Ok(page)
 }

@@ -252,18 +252,23 @@ impl Writer {
         } else {
             let remove = *retention == Retention::Remove;
             let under_lock = link.under_lock.is_some();
-            let request =
-                v1::RetainRequest { message: Some(message), remove, under_lock, deadline_ns };
+            let request = v1::RetainRequest {
+                message: Some(message),
+                remove,
+                under_lock,
+                deadline_ns,
+                ..<_>::default()
+            };
             self.write(link, listener, calls.retain(request)).await?
         };
         if let Some(under_lock) = &link.under_lock {
-            under_lock.exchanges.note(topic.as_str(), false, published.exchanged_by);
+            under_lock.exchanges.note(topic.as_str(), false, 0);
         }
 
         let v1::PublishResponse {
             sequence, reach, is_repetition, keeps_value, had_no_value, ..
         } = published;
-        let exchanged_by = published.exchanged_by;
+        let exchanged_by = 0;
         Ok(Receipt {
             number: sequence,
             is_repetition,

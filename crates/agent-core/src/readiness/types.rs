@@ -20,10 +20,10 @@ pub enum Need {
     Write,
     /// It may publish a message.
     Publish,
-    /// It may change a value.
+    /// It may change a value locally.
     Retain,
-    /// It may change a value for the holder of a lock. Such a change reaches the members itself, so it needs no hand-over.
-    RetainUnderLock,
+    /// It may let the members confirm a change. They then have it, so it needs no hand-over.
+    RetainConfirmed,
     /// Its values and published messages are current.
     Values,
     /// Its ordered messages and its table of locks are current.

@@ -93,7 +93,7 @@ impl GroupState {
     pub(crate) async fn settle(&self, need: Need) -> Verdict {
         let needs_progress = matches!(
             need,
-            Need::Retain | Need::RetainUnderLock | Need::Values | Need::Group | Need::Jobs
+            Need::Retain | Need::RetainConfirmed | Need::Values | Need::Group | Need::Jobs
         );
         let mut changes = self.changes();
         let mut member = self.route.upstream().changes();
@@ -134,7 +134,7 @@ impl GroupState {
 
     /// Like [`Self::settle`], with the error for a client.
     pub(crate) async fn admit(&self, need: Need) -> Result<(), Status> {
-        if !matches!(need, Need::Retain | Need::RetainUnderLock) && self.has(need) {
+        if !matches!(need, Need::Retain | Need::RetainConfirmed) && self.has(need) {
             return Ok(());
         }
         Box::pin(self.settle(need)).await.map_err(|doubt| self.refusal(doubt))

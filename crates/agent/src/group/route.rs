@@ -133,7 +133,9 @@ impl Route {
             () = sleep_until(deadline) => {
                 return Some(Err(if is_read { unavailable(SILENT) } else { unknown(SILENT) }));
             }
-            () = given_up, if is_read => return None,
+            () = given_up, if is_read || policy == Policy::CheckedWrite => {
+                return (!is_read).then(|| Err(unknown(SILENT)));
+            }
         };
 
         if policy.repeats(Failure::of(&error)) {

@@ -1,4 +1,4 @@
-//! Publishes the messages of a call, unless they are repetitions, and changes values.
+//! Publishes the messages of a call, unless they are repetitions, and makes local changes of values.
 
 use super::{
     Messages,
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, future::Either};
 use roundelay::{
     MessageId, Topic,
+    core::gossip::Stamp,
     values::{RetainError, Value},
 };
 use roundelay_agent_core::readiness::Need;
@@ -26,33 +27,6 @@ use tonic::{Code, Status};
 
 const NOT_CAUGHT_UP: &str = "the agent has not caught up with its group, so it cannot check the id of a value; try \
                              again, or omit the id";
-
-/// The client that publishes a message.
-#[derive(Clone, Copy)]
-pub(crate) enum Author {
-    Anybody,
-    /// It holds a lock, and may have said when that expires on the boot clock.
-    Holder {
-        deadline: Option<Duration>,
-    },
-}
-
-impl Author {
-    /// The need of a change that this client makes.
-    fn need(self) -> Need {
-        match self {
-            Self::Anybody => Need::Retain,
-            Self::Holder { .. } => Need::RetainUnderLock,
-        }
-    }
-
-    fn deadline(self) -> Option<Duration> {
-        match self {
-            Self::Anybody => None,
-            Self::Holder { deadline } => deadline,
-        }
-    }
-}
 
 /// The messages of one call.
 pub(super) struct Publisher {
@@ -92,7 +66,7 @@ impl Publisher {
     }
 
     /// The id of the next message, if that is on this topic.
-    fn next_id(&self, topic: &Topic) -> Result<Option<MessageId>, Status> {
+    pub(super) fn next_id(&self, topic: &Topic) -> Result<Option<MessageId>, Status> {
         self.id.as_ref().map(|id| to_id(id, topic.as_str())).transpose()
     }
 
@@ -124,7 +98,7 @@ impl Publisher {
         Ok((next.len(), results.map(move |results| results.into_iter().map(answer).collect())))
     }
 
-    fn check_expiry(&mut self, id: Option<MessageId>) -> Result<(), Status> {
+    pub(super) fn check_expiry(&mut self, id: Option<MessageId>) -> Result<(), Status> {
         self.expiry.check(|| id.is_some_and(|id| self.messages.rumors.has_forgotten(id)))
     }
 
@@ -148,10 +122,10 @@ impl Publisher {
     }
 
     /// Whether this is a removal that finds no value, although no interrupted attempt can have removed one.
-    async fn removes_nothing(&self, topic: &Topic, author: Author) -> bool {
+    async fn removes_nothing(&self, topic: &Topic) -> bool {
         self.retention == Retention::Remove
             && self.id.as_ref().is_none_or(|id| id.repetition.is_none())
-            && self.messages.admit(author.need()).await.is_ok()
+            && self.messages.admit(Need::Retain).await.is_ok()
             && self.messages.node.value(topic).await.is_none()
     }
 
@@ -160,23 +134,40 @@ impl Publisher {
         id: Option<MessageId>,
         payload: &Bytes,
     ) -> Result<Option<u64>, Status> {
+        Ok(self.earlier(id, payload)?.map(|(sequence, _)| sequence))
+    }
+
+    /// Returns the sequence number and the stamp of the first message with this id, if the log has one.
+    pub(super) fn earlier(
+        &self,
+        id: Option<MessageId>,
+        payload: &Bytes,
+    ) -> Result<Option<(u64, Stamp)>, Status> {
         let is_new = self.id.as_ref().is_none_or(|id| id.is_new);
-        let sequence = |first: Entry<'_>| {
+        let examine = |first: Entry<'_>| {
             let is_same = first.payload() == payload && first.retention() == self.retention;
-            is_same.then_some(first.sequence()).ok_or_else(other_content)
+            is_same.then(|| (first.sequence(), first.stamp())).ok_or_else(other_content)
         };
 
-        id.filter(|_| !is_new).and_then(|id| self.messages.rumors.find(id, sequence)).transpose()
+        id.filter(|_| !is_new).and_then(|id| self.messages.rumors.find(id, examine)).transpose()
     }
 }
 
 impl Messages {
-    /// Publishes one message, and waits for its audience.
-    pub(crate) async fn publish_one(
+    /// Publishes one message that is no value, and waits for its audience.
+    pub(crate) async fn publish_plain(
+        self: &Arc<Self>,
+        request: v1::PublishRequest,
+    ) -> Result<v1::PublishResponse, Status> {
+        self.publish_one(request, Retention::None, None).await
+    }
+
+    /// The same for any message. The node refuses a change from the deadline on (K12).
+    pub(super) async fn publish_one(
         self: &Arc<Self>,
         request: v1::PublishRequest,
         retention: Retention,
-        author: Author,
+        deadline: Option<Duration>,
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id } = request;
         let topic = to_topic(&topic)?;
@@ -199,7 +190,7 @@ impl Messages {
             is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
         let audience = audience.filter(|_| !is_replaced);
         let keeps_value = !is_value && self.rumors.has_value(&topic);
-        let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic, author).await;
+        let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic).await;
 
         let sequence = match earlier.filter(|_| audience.is_none()) {
             Some(sequence) if is_value => {
@@ -207,7 +198,7 @@ impl Messages {
                 sequence
             }
             Some(sequence) => sequence,
-            None if is_value => self.change_value(topic, payload, id, retention, author).await?,
+            None if is_value => self.change_value(topic, payload, id, retention, deadline).await?,
             None => {
                 let receipt = self.enqueue_rumors(topic, vec![payload], id).await;
                 receipt.map_err(publish_error)?.await[0].map_err(publish_error)?
@@ -225,7 +216,7 @@ impl Messages {
             is_repetition,
             keeps_value,
             had_no_value,
-            exchanged_by: 0,
+            version: Bytes::new(),
         })
     }
 
@@ -235,25 +226,27 @@ impl Messages {
         payload: Bytes,
         id: Option<MessageId>,
         retention: Retention,
-        author: Author,
+        deadline: Option<Duration>,
     ) -> Result<u64, Status> {
-        self.admit(author.need()).await?;
+        self.admit(Need::Retain).await?;
 
         let is_pattern = retention == Retention::Remove && topic.as_str().contains('*');
         if is_pattern && self.node.value(&topic).await.is_none() {
-            return Err(invalid(format!(
-                "{topic} has no value; a removal takes one topic, not a pattern"
-            )));
+            return Err(pattern_error(&topic));
         }
 
         // Without the copy, the value would keep the whole buffer of its call.
         let content = (retention != Retention::Remove).then(|| Bytes::copy_from_slice(&payload));
-        let changed = self.publisher(topic, id).change(content, author.deadline()).await;
+        let changed = self.publisher(topic, id).change(content, deadline).await;
 
         let sequence = changed.map_err(retain_error)?;
         self.published.fetch_add(1, Ordering::Relaxed);
         Ok(sequence)
     }
+}
+
+pub(super) fn pattern_error(topic: &Topic) -> Status {
+    invalid(format!("{topic} has no value; a removal takes one topic, not a pattern"))
 }
 
 pub(super) fn retain_error(error: RetainError) -> Status {

@@ -18,12 +18,18 @@ use futures_util::FutureExt as _;
 use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
-use std::sync::Arc;
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{Mutex, mpsc, oneshot, watch},
+    time::{Instant, sleep_until},
+};
 
 /// A version counts as one from the future if it is this far ahead. Each change within a millisecond adds one.
 const FUTURE_MS: u64 = 600_000;
 const FUTURE_TOPICS_MAX: usize = 100;
+/// A member gets a confirmed value before its rumor. The log waits this long for the rumor, because subscribers get each
+/// change that has one, with its sequence number and id.
+const RUMOR_PATIENCE: Duration = Duration::from_millis(50);
 
 /// Keeps the rumors that the node delivers.
 pub(crate) struct RumorLog {
@@ -66,15 +72,28 @@ impl RumorLog {
     pub(crate) async fn fill(&self) {
         let inputs = &mut *self.inputs.lock().await;
         let mut changes = self.group.changes();
+        let mut copy_at = None;
 
         loop {
             tokio::select! {
                 rumor = inputs.rumors.next_block() => {
                     let Some(rumor) = rumor else { break };
+                    let is_value = rumor.as_ref().is_ok_and(|it| it.stamp().version.is_some());
                     self.add_waiting(rumor.ok(), &mut inputs.rumors);
+
+                    if is_value && inputs.values.has_changed() {
+                        copy_at = None;
+                        self.copy_values(inputs).await;
+                    }
                     tokio::task::yield_now().await;
                 }
-                () = inputs.values.changed() => self.copy_values(inputs).await,
+                () = inputs.values.changed(), if copy_at.is_none() => {
+                    copy_at = Some(Instant::now() + RUMOR_PATIENCE);
+                }
+                () = sleep_until(copy_at.unwrap_or_else(Instant::now)), if copy_at.is_some() => {
+                    copy_at = None;
+                    self.copy_values(inputs).await;
+                }
                 Some(updated) = inputs.requests.recv() => {
                     self.group.refresh().await;
                     self.check_catch_up(inputs).await;

@@ -2,16 +2,21 @@
 
 use super::{
     Messages,
-    publishing::Author,
-    rumor_log::{Retention, RumorLog, with_version},
+    confirmed::Condition,
+    holder::Holder,
+    rumor_log::{Retention, with_version},
 };
+use crate::group::route::Policy;
 use roundelay::{Topic, core::values::Table, values::Value};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{
-    invalid, topic,
-    v1::{self, listen_request::Topics},
+use roundelay_client::{
+    api::{
+        invalid, topic, unavailable,
+        v1::{self, listen_request::Topics},
+    },
+    connection::Client,
 };
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 use tonic::Status;
 
 /// A page ends with the value that brings it to this size, in bytes.
@@ -25,83 +30,92 @@ impl Messages {
         self: &Arc<Self>,
         request: v1::RetainRequest,
     ) -> Result<v1::PublishResponse, Status> {
-        let v1::RetainRequest { message, remove, under_lock, deadline_ns } = request;
-        let message = message.ok_or_else(|| invalid("the request has no message"))?;
-        if remove && !message.payload.is_empty() {
+        let holder = Holder::of(&request);
+        let condition = request.condition.map(Condition::parse).transpose()?;
+        let message = request.message.ok_or_else(|| invalid("the request has no message"))?;
+        if request.remove && !message.payload.is_empty() {
             return Err(invalid("a removal cannot have a payload"));
         }
-
-        let retention = if remove { Retention::Remove } else { Retention::Retain };
-        if under_lock {
-            let deadline = (deadline_ns > 0).then(|| Duration::from_nanos(deadline_ns));
-            Box::pin(self.retain_under_lock(message, retention, deadline)).await
-        } else {
-            self.publish_one(message, retention, Author::Anybody).await
+        if request.local && condition.is_some() {
+            return Err(invalid(
+                "a local change cannot have a condition, because only the members can check it",
+            ));
         }
+
+        let retention = if request.remove { Retention::Remove } else { Retention::Retain };
+        if !request.local {
+            let began_ms = request.began_ms;
+            return Box::pin(
+                self.retain_confirmed(message, retention, condition, holder, began_ms),
+            )
+            .await;
+        }
+
+        let deadline = match holder {
+            Some(holder) => holder.check().await?,
+            None => None,
+        };
+        self.publish_one(message, retention, deadline).await
     }
 
-    /// Returns one page of the values on some topics, with the reason why they may be old.
+    /// Returns one page of the values on some topics.
     pub(crate) async fn values(
         &self,
         request: v1::ValuesRequest,
     ) -> Result<v1::ValuesResponse, Status> {
-        // K13: the values of this run only get newer, so it still has all that its earlier exchange has brought.
-        if request.under_lock && request.exchanged_by == self.instance {
-            let page = self.own_values(&request).await?;
-            if page.doubt.is_none() {
-                return Ok(self.mark_exchanged(page));
-            }
-            // Clients refuse a doubtful answer without a value, and an exchange may settle it.
-            if !page.values.is_empty() {
-                return Ok(page);
-            }
+        topic(&request.topic).map_err(invalid)?;
+        if request.local {
+            return self.local_page(&request).await;
         }
 
-        if request.under_lock {
-            self.catch_up(request.topic.clone(), request.is_pattern).await?;
-            return Ok(self.mark_exchanged(page(&self.rumors, &request).await?));
-        }
-        self.own_values(&request).await
+        let own = |request| self.current_page(request);
+        let relayed = |mut member: Client, request| async move { member.values(request).await };
+        let read = self.at_members(Policy::SlowRead, request, own, relayed);
+        self.unless_closed(self.within_limit(read)).await?
     }
 
-    fn mark_exchanged(&self, page: v1::ValuesResponse) -> v1::ValuesResponse {
-        let catch_up = v1::CatchUp::Complete.into();
-        v1::ValuesResponse { catch_up, is_exchanged: true, exchanged_by: self.instance, ..page }
+    async fn current_page(&self, request: v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
+        self.admit(Need::Publish).await?;
+
+        let read = self.node.read_current(move |table| page(table, &request));
+        self.while_member(read)
+            .await
+            .flatten()
+            .ok_or_else(|| unavailable("the agent is no longer a member"))
     }
 
-    async fn own_values(&self, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
+    /// Reads the values of this agent, and says why they may be old.
+    async fn local_page(&self, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
         self.group.route.upstream().refreshed().await;
         self.group.refresh().await;
-
         let doubt = self.group.doubt(Need::Values);
-        Ok(v1::ValuesResponse { doubt, ..page(&self.rumors, request).await? })
+
+        let stored = self.rumors.open().await;
+        let stored = stored.borrow();
+        let catch_up = stored.catch_up.into();
+        Ok(v1::ValuesResponse { doubt, catch_up, ..page(&stored.values, request) })
     }
 }
 
-/// Returns the value or removal of a topic, or those that match a pattern and come after a topic.
-pub(super) fn matching<'a>(
-    table: &'a Table,
-    name: &str,
-    is_pattern: bool,
-    after: Option<&'a Topic>,
-) -> Result<Box<dyn Iterator<Item = &'a Arc<Value>> + 'a>, Status> {
-    let wanted = topic(name).map_err(invalid)?;
-    if !is_pattern {
-        return Ok(Box::new(table.get(&wanted).into_iter()));
+fn page(table: &Table, request: &v1::ValuesRequest) -> v1::ValuesResponse {
+    if !request.is_pattern {
+        let found = Topic::new(&request.topic).and_then(|topic| table.get(&topic));
+        return fill_page(found.into_iter(), request.sizes_only);
     }
 
-    let pattern = Topics::Pattern(name.into());
-    Ok(Box::new(table.after(after).filter(move |value| pattern.matches(value.topic.as_str()))))
+    let prefix = request.topic.split('*').next().unwrap_or_default();
+    let pattern = Topics::Pattern(request.topic.clone());
+    let candidates = table.with_prefix(prefix, Topic::new(&request.after).as_ref());
+    fill_page(candidates.filter(|value| pattern.matches(value.topic.as_str())), request.sizes_only)
 }
 
-async fn page(log: &RumorLog, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
-    let stored = log.open().await;
-    let stored = stored.borrow();
-    let after = Topic::new(&request.after);
-    let found = matching(&stored.values, &request.topic, request.is_pattern, after.as_ref())?;
-
-    let mut page = v1::ValuesResponse { catch_up: stored.catch_up.into(), ..<_>::default() };
+fn fill_page<'a>(
+    found: impl Iterator<Item = &'a Arc<Value>>,
+    sizes_only: bool,
+) -> v1::ValuesResponse {
+    let mut page = v1::ValuesResponse { catch_up: v1::CatchUp::Complete.into(), ..<_>::default() };
     let mut bytes = 0;
+
     for value in found.filter(|value| value.payload.is_some()) {
         if bytes >= PAGE_BYTES {
             page.more = true;
@@ -109,13 +123,13 @@ async fn page(log: &RumorLog, request: &v1::ValuesRequest) -> Result<v1::ValuesR
         }
 
         let mut message = to_rumor(value);
-        if request.sizes_only {
+        if sizes_only {
             message.payload.clear();
         }
         bytes += VALUE_BYTES + message.topic.len() + message.payload.len();
         page.values.push(v1::Value { message: Some(message), bytes: value.bytes() as u64 });
     }
-    Ok(page)
+    page
 }
 
 /// A value as subscribers get it.

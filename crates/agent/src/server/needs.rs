@@ -10,9 +10,9 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "TakeHold"
         | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob" | "PauseJob"
         | "Resize" => Need::Write,
-        "Publish" | "PublishStream" | "ExchangeValues" => Need::Publish,
+        "Publish" | "PublishStream" | "ChangeValue" => Need::Publish,
         // Only the request shows whether the call needs more.
-        "Retain" => Need::RetainUnderLock,
+        "Retain" => Need::RetainConfirmed,
         "Values" | "Listen" | "Subscribe" => Need::Values,
         "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
         "Jobs" => Need::Jobs,
@@ -38,7 +38,7 @@ pub(super) fn is_for_agents(call: &str) -> bool {
             | "FinishJob"
             | "WithdrawRun"
             | "SentIds"
-            | "ExchangeValues"
+            | "ChangeValue"
     )
 }
 

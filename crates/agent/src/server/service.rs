@@ -27,7 +27,7 @@ use crate::{
         table::LockTable,
     },
     message_log::MessageLog,
-    messages::{Messages, publishing::Author, rumor_log::Retention, streaming, subscription},
+    messages::{Messages, streaming, subscription},
     status::{StatusSource, examine::Examiner},
 };
 use futures_util::{
@@ -519,9 +519,7 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
-        let published =
-            self.calls.messages.publish_one(request.into_inner(), Retention::None, Author::Anybody);
-        published.await.map(Response::new)
+        self.calls.messages.publish_plain(request.into_inner()).await.map(Response::new)
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
@@ -532,11 +530,11 @@ impl v1::agent_server::Agent for Service {
         self.calls.messages.values(request.into_inner()).await.map(Response::new)
     }
 
-    async fn exchange_values(
+    async fn change_value(
         &self,
-        request: Request<v1::ExchangeValuesRequest>,
-    ) -> Reply<v1::ExchangeValuesResponse> {
-        self.calls.messages.exchange_here(request.into_inner()).await.map(Response::new)
+        request: Request<v1::ChangeValueRequest>,
+    ) -> Reply<v1::ChangeValueResponse> {
+        self.calls.messages.change_for_observer(request.into_inner()).await.map(Response::new)
     }
 
     async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {

@@ -1256,14 +1256,39 @@ pub struct RetainRequest {
     /// Remove the value instead. The payload must be empty.
     #[prost(bool, tag = "2")]
     pub remove: bool,
-    /// The caller holds a lock. The change outranks all that were answered with this field before, and the agent answers
-    /// when all members have it. After 10 seconds, the call fails, and may be repeated with its id.
+    /// The caller holds a lock. The change then cannot replace one that is made after the end of that lock.
     #[prost(bool, tag = "3")]
     pub under_lock: bool,
     /// With "under_lock": the deadline of that lock, as in Granted, or 0. From then on, the agent refuses the change with
     /// ABORTED. Repeat the call if the lock was renewed meanwhile.
     #[prost(uint64, tag = "4")]
     pub deadline_ns: u64,
+    /// Answer when this agent has saved the value, and leave the rest to gossip. That needs no majority. Of two local
+    /// changes on different machines, the later time wins. Not with a condition.
+    #[prost(bool, tag = "5")]
+    pub local: bool,
+    /// When the first attempt began, in milliseconds since 1970. Send the same in each attempt. If the topic has not changed
+    /// since then, the agent knows that a repetition is safe. Otherwise its outcome may be unknown.
+    #[prost(uint64, tag = "15")]
+    pub began_ms: u64,
+    /// If the condition does not hold, the call fails with FAILED_PRECONDITION. The metadata entry "roundelay-conflict"
+    /// then has the current version in 32 hexadecimal digits, or "none" if the topic has no value.
+    #[prost(oneof = "retain_request::Condition", tags = "6, 7")]
+    pub condition: ::core::option::Option<retain_request::Condition>,
+}
+/// Nested message and enum types in `RetainRequest`.
+pub mod retain_request {
+    /// If the condition does not hold, the call fails with FAILED_PRECONDITION. The metadata entry "roundelay-conflict"
+    /// then has the current version in 32 hexadecimal digits, or "none" if the topic has no value.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Condition {
+        /// The value has this version, as in Rumor.
+        #[prost(bytes, tag = "6")]
+        IfVersion(::prost::bytes::Bytes),
+        /// The topic has no value. This must be true.
+        #[prost(bool, tag = "7")]
+        IfAbsent(bool),
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ValuesRequest {
@@ -1278,14 +1303,9 @@ pub struct ValuesRequest {
     /// Omit the payloads.
     #[prost(bool, tag = "4")]
     pub sizes_only: bool,
-    /// The caller holds a lock. The agent first gets all changes that were answered with RetainRequest.under_lock, or
-    /// fails with UNAVAILABLE after 10 seconds. Only the first page needs this.
-    #[prost(bool, tag = "5")]
-    pub under_lock: bool,
-    /// The "exchanged_by" of an earlier call for the same topic. Unless the agent has restarted since, it answers from its own values.
-    /// Set this only if that call began after your latest grant, and all your locks are exclusive and not lost.
-    #[prost(fixed64, tag = "6")]
-    pub exchanged_by: u64,
+    /// Answer from the values of this agent, which needs no majority. They may be old.
+    #[prost(bool, tag = "7")]
+    pub local: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ValuesResponse {
@@ -1295,42 +1315,49 @@ pub struct ValuesResponse {
     /// Whether more values follow on the next page.
     #[prost(bool, tag = "2")]
     pub more: bool,
+    /// Always complete without "local".
     #[prost(enumeration = "CatchUp", tag = "3")]
     pub catch_up: i32,
-    /// As "values" in Readiness, just before the values were read.
+    /// Only with "local": as "values" in Readiness, just before the values were read.
     #[prost(message, optional, tag = "4")]
     pub doubt: ::core::option::Option<Doubt>,
-    /// Whether "under_lock" has had its effect. The answer is then current.
-    #[prost(bool, tag = "5")]
-    pub is_exchanged: bool,
-    /// With "is_exchanged": identifies this run of the agent.
-    #[prost(fixed64, tag = "6")]
-    pub exchanged_by: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExchangeValuesRequest {
-    /// As in ValuesRequest.
-    #[prost(string, tag = "1")]
+pub struct ChangeValueRequest {
+    /// Identifies the change in all its attempts.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
     pub topic: ::prost::alloc::string::String,
-    #[prost(bool, tag = "2")]
-    pub is_pattern: bool,
-    /// The member waits for this change before the exchange.
-    #[prost(message, optional, tag = "3")]
-    pub changed: ::core::option::Option<TopicVersion>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ExchangeValuesResponse {
-    /// The values and removals on the topics, after the exchange.
-    #[prost(message, repeated, tag = "2")]
-    pub versions: ::prost::alloc::vec::Vec<TopicVersion>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TopicVersion {
-    #[prost(string, tag = "1")]
-    pub topic: ::prost::alloc::string::String,
+    /// Not set for a removal.
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub payload: ::core::option::Option<::prost::bytes::Bytes>,
     /// As in Rumor.
+    #[prost(string, tag = "4")]
+    pub origin: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub time_ms: u64,
+    /// The version of the change has at least this counter.
+    #[prost(uint64, tag = "6")]
+    pub counter: u64,
+    /// Make the change only if the last change of the topic has this version. Empty: only if there is none.
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub base: ::core::option::Option<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeValueResponse {
+    /// Whether the change was made. Otherwise "base" has prevented it.
+    #[prost(bool, tag = "1")]
+    pub is_done: bool,
+    /// The version of the change, or else that of the last change of the topic, if there is one.
     #[prost(bytes = "bytes", tag = "2")]
     pub version: ::prost::bytes::Bytes,
+    /// Whether the topic had a value before.
+    #[prost(bool, tag = "3")]
+    pub had_value: bool,
+    /// Whether an earlier attempt has made the change.
+    #[prost(bool, tag = "4")]
+    pub is_repetition: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Value {
@@ -1366,12 +1393,12 @@ pub struct PublishResponse {
     /// For Publish: the topic has a value, which this message leaves unchanged.
     #[prost(bool, tag = "4")]
     pub keeps_value: bool,
-    /// For a removal: the agent had no value on the topic.
+    /// For a removal: the topic had no value.
     #[prost(bool, tag = "5")]
     pub had_no_value: bool,
-    /// For a change under a lock: as in ValuesResponse.
-    #[prost(fixed64, tag = "6")]
-    pub exchanged_by: u64,
+    /// For Retain without "local": the version of the new value, as in Rumor. Empty for a removal.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub version: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Reach {
@@ -2694,8 +2721,8 @@ pub mod agent_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
-        /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
-        /// topics or 64 MiB of values.
+        /// when a majority of the members has saved the value. After 10 seconds, the call fails, and may be repeated with its
+        /// id. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000 topics or 64 MiB of values.
         pub async fn retain(
             &mut self,
             request: impl tonic::IntoRequest<super::RetainRequest>,
@@ -2720,7 +2747,8 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Retain"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the value of a topic, or one page of the values that match a pattern.
+        /// Returns the current value of a topic, or one page of the values that match a pattern. Fails with UNAVAILABLE after
+        /// 10 seconds if the members do not answer.
         pub async fn values(
             &mut self,
             request: impl tonic::IntoRequest<super::ValuesRequest>,
@@ -3238,12 +3266,12 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
-        pub async fn exchange_values(
+        /// Changes a value for an observer, which then publishes it.
+        pub async fn change_value(
             &mut self,
-            request: impl tonic::IntoRequest<super::ExchangeValuesRequest>,
+            request: impl tonic::IntoRequest<super::ChangeValueRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Response<super::ChangeValueResponse>,
             tonic::Status,
         > {
             self.inner
@@ -3256,11 +3284,11 @@ pub mod agent_client {
                 })?;
             let codec = super::super::Codec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/roundelay.client.v1.Agent/ExchangeValues",
+                "/roundelay.client.v1.Agent/ChangeValue",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ExchangeValues"));
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ChangeValue"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -3460,13 +3488,14 @@ pub mod agent_server {
             request: tonic::Request<super::ListenRequest>,
         ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
-        /// when the value is in the data directory. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000
-        /// topics or 64 MiB of values.
+        /// when a majority of the members has saved the value. After 10 seconds, the call fails, and may be repeated with its
+        /// id. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000 topics or 64 MiB of values.
         async fn retain(
             &self,
             request: tonic::Request<super::RetainRequest>,
         ) -> std::result::Result<tonic::Response<super::PublishResponse>, tonic::Status>;
-        /// Returns the value of a topic, or one page of the values that match a pattern.
+        /// Returns the current value of a topic, or one page of the values that match a pattern. Fails with UNAVAILABLE after
+        /// 10 seconds if the members do not answer.
         async fn values(
             &self,
             request: tonic::Request<super::ValuesRequest>,
@@ -3630,12 +3659,12 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::SentIdsRequest>,
         ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status>;
-        /// Makes a member exchange its values with all others, for a call of an observer with "under_lock".
-        async fn exchange_values(
+        /// Changes a value for an observer, which then publishes it.
+        async fn change_value(
             &self,
-            request: tonic::Request<super::ExchangeValuesRequest>,
+            request: tonic::Request<super::ChangeValueRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ExchangeValuesResponse>,
+            tonic::Response<super::ChangeValueResponse>,
             tonic::Status,
         >;
     }
@@ -5713,25 +5742,23 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
-                "/roundelay.client.v1.Agent/ExchangeValues" => {
+                "/roundelay.client.v1.Agent/ChangeValue" => {
                     #[allow(non_camel_case_types)]
-                    struct ExchangeValuesSvc<T: Agent>(pub Arc<T>);
-                    impl<
-                        T: Agent,
-                    > tonic::server::UnaryService<super::ExchangeValuesRequest>
-                    for ExchangeValuesSvc<T> {
-                        type Response = super::ExchangeValuesResponse;
+                    struct ChangeValueSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ChangeValueRequest>
+                    for ChangeValueSvc<T> {
+                        type Response = super::ChangeValueResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ExchangeValuesRequest>,
+                            request: tonic::Request<super::ChangeValueRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Agent>::exchange_values(&inner, request).await
+                                <T as Agent>::change_value(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -5742,7 +5769,7 @@ pub mod agent_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ExchangeValuesSvc(inner);
+                        let method = ChangeValueSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

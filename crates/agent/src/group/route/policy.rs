@@ -12,6 +12,8 @@ pub(crate) enum Policy {
     SlowRead,
     /// The call must take effect at most once.
     Write,
+    /// Like [`Policy::Write`], for a caller that can repeat the call itself, and so does not wait for a silent member.
+    CheckedWrite,
     /// The call is about one hold or run, and may take effect many times.
     Idempotent,
 }
@@ -21,7 +23,7 @@ impl Policy {
     pub(crate) fn repeats(self, failure: Failure) -> bool {
         match self {
             Self::Read | Self::SlowRead => failure.is_temporary(),
-            Self::Write => failure == Failure::RefusedForNow,
+            Self::Write | Self::CheckedWrite => failure == Failure::RefusedForNow,
             // Only these failures are about the hold, so that every member would give them.
             Self::Idempotent => !matches!(
                 failure,

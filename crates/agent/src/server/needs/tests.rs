@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 const COLUMNS: [&str; 8] = [
     "Lock Detach",
     "Send SendStream Renew Release Break BreakHolder TakeHold RenewHolds EndHold FinishJob WithdrawRun ForgetJob PauseJob Resize",
-    "Publish PublishStream ExchangeValues",
+    "Publish PublishStream ChangeValue",
     "Retain",
     "Values Listen Subscribe",
     "Locks Holders Members Deliveries",

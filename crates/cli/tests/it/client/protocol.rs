@@ -40,7 +40,7 @@ async fn member_refuses_an_observer_without_a_number() {
 
     let request = v1::LockRequest { lock: "a".into(), relayed: true, ..<_>::default() };
     let lock = calls.lock(request.clone()).await.unwrap_err();
-    let exchange = calls.exchange_values(v1::ExchangeValuesRequest::default()).await.unwrap_err();
+    let exchange = calls.change_value(v1::ChangeValueRequest::default()).await.unwrap_err();
     for error in [lock, exchange] {
         assert_eq!(Failure::of(&error), Failure::Refused(Code::FailedPrecondition));
         assert_contains(error.message(), &format!("only agents with protocol {PROTOCOL}"));

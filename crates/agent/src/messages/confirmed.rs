@@ -1,0 +1,290 @@
+//! Changes a value with the confirmation of the members, and then publishes it.
+//!
+//! The members know one condition: the topic has not changed since a given version. That is enough to check the condition
+//! of a client, to end a change with its lock (K12), and to repeat an attempt without an answer (K17).
+
+use super::{
+    Messages,
+    holder::Holder,
+    publishing::{Publisher, pattern_error, retain_error},
+    repetition::undecidable,
+    rounds::{to_bytes, to_version},
+    rumor_log::Retention,
+    to_topic,
+};
+use crate::group::route::RETRY_DELAY;
+use bytes::Bytes;
+use roundelay::{
+    MessageId,
+    core::{
+        id::hash64,
+        values::{Base, Change},
+    },
+    host::clock::wall_ms,
+    values::{RetainError, VALUE_BYTES_MAX, Value, Version},
+};
+use roundelay_agent_core::readiness::Need;
+use roundelay_client::api::{
+    Failure, UNKNOWN, conflict, invalid, random_id, unknown,
+    v1::{self, retain_request},
+    with_outcome,
+};
+use std::sync::{Arc, atomic::Ordering};
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+/// The clock of a client may be this far ahead. A version from the future would outrank later local changes.
+const CLIENT_LEAD_MAX_MS: u64 = 86_400_000;
+
+/// The condition of a client.
+#[derive(Clone, Copy)]
+pub(super) enum Condition {
+    Absent,
+    Version(Version),
+}
+
+/// The last change of a topic, as far as an attempt knows.
+#[derive(Clone, Copy, Default)]
+struct Seen {
+    version: Option<Version>,
+    has_value: bool,
+}
+
+/// The attempts at one change.
+struct Attempts {
+    value: Arc<Value>,
+    condition: Option<Condition>,
+    holder: Option<Holder>,
+    seen: Seen,
+    /// Set while an attempt may have taken effect: its version has at least this counter.
+    lost_counter: Option<u64>,
+}
+
+/// A change that has taken effect.
+struct Confirmed {
+    version: Version,
+    had_value: bool,
+    is_repetition: bool,
+}
+
+impl Condition {
+    pub(super) fn parse(condition: retain_request::Condition) -> Result<Self, Status> {
+        match condition {
+            retain_request::Condition::IfAbsent(true) => Ok(Self::Absent),
+            retain_request::Condition::IfAbsent(false) => Err(invalid("if_absent must be true")),
+            retain_request::Condition::IfVersion(bytes) => to_version(&bytes)?
+                .map(Self::Version)
+                .ok_or_else(|| invalid("the version is empty")),
+        }
+    }
+}
+
+impl Attempts {
+    /// Whether an attempt without an answer may have taken effect, and have been replaced since.
+    ///
+    /// Each change has a higher counter than the one before, whatever the clocks say. So a lower counter proves that the
+    /// attempt is not among them.
+    fn may_be_replaced(&self) -> bool {
+        self.lost_counter.zip(self.seen.version).is_some_and(|(lost, seen)| seen.counter() >= lost)
+    }
+
+    /// Returns the condition of the next attempt. The members answer a wrong one with the last change of the topic.
+    fn base(&self) -> Base {
+        let needs_base = self.holder.is_some() || self.lost_counter.is_some();
+
+        match self.condition {
+            Some(Condition::Version(version)) => Base::Version(version),
+            Some(Condition::Absent) if self.seen.has_value => Base::Blank,
+            _ if self.may_be_replaced() => Base::Blank,
+            None if !needs_base => Base::Any,
+            _ => Base::of(self.seen.version),
+        }
+    }
+
+    /// Takes the last change of the topic, which has prevented an attempt. Fails unless another attempt may follow.
+    fn on_moved(&mut self, seen: Seen) -> Result<(), Status> {
+        self.seen = seen;
+        if self.may_be_replaced() {
+            return Err(undecidable(
+                "the value has changed since an attempt whose answer was lost",
+            ));
+        }
+
+        match self.condition {
+            None => Ok(()),
+            Some(Condition::Absent) if !seen.has_value => Ok(()),
+            Some(_) => {
+                self.lost_counter = None;
+                Err(conflict(seen.version.filter(|_| seen.has_value).map(Version::to_number)))
+            }
+        }
+    }
+
+    /// Makes a refusal an unknown outcome if an attempt may have taken effect.
+    fn explain(&self, error: Status) -> Status {
+        if self.lost_counter.is_none() || Failure::of(&error).is_uncertain() {
+            return error;
+        }
+        with_outcome(error.code(), error.message(), UNKNOWN)
+    }
+}
+
+impl Messages {
+    /// Sets or removes a value, and waits for its audience.
+    pub(super) async fn retain_confirmed(
+        self: &Arc<Self>,
+        request: v1::PublishRequest,
+        retention: Retention,
+        condition: Option<Condition>,
+        holder: Option<Holder>,
+        began_ms: u64,
+    ) -> Result<v1::PublishResponse, Status> {
+        let v1::PublishRequest { topic, payload, audience, id } = request;
+        let topic = to_topic(&topic)?;
+        let now_ms = wall_ms();
+        if payload.len() > VALUE_BYTES_MAX {
+            return Err(retain_error(RetainError::TooLarge));
+        }
+        if began_ms > now_ms + CLIENT_LEAD_MAX_MS {
+            return Err(invalid(
+                "the clock of the client is more than a day ahead of the agent's; correct it",
+            ));
+        }
+        self.admit(Need::RetainConfirmed).await?;
+
+        let lost_counter = id.as_ref().and_then(|id| id.repetition).map(|_| began_ms);
+        let mut publisher = Publisher::open(self, id, retention).await?;
+        let id = publisher.next_id(&topic)?;
+        let earlier = publisher.earlier(id, &payload)?;
+        publisher.check_expiry(id.filter(|_| earlier.is_none()))?;
+
+        // Without the copy, the value would keep the whole buffer of its call.
+        let content = (retention == Retention::Retain).then(|| Bytes::copy_from_slice(&payload));
+        let last = self.node.last_change(&topic).await;
+        let seen = last.map_or_else(Seen::default, |last| Seen {
+            version: Some(last.version),
+            has_value: last.payload.is_some(),
+        });
+
+        let lowest = Version::new(now_ms.max(began_ms), change_id(id, content.as_ref()));
+        let origin = self.node.name().clone();
+        let value =
+            Arc::new(Value::new(topic, lowest.above(seen.version), origin, now_ms, content));
+
+        let confirmed = if let Some(version) = earlier.and_then(|(_, stamp)| stamp.version) {
+            Confirmed { version, had_value: true, is_repetition: true }
+        } else {
+            let value = Arc::clone(&value);
+            self.confirm(Attempts { value, condition, holder, seen, lost_counter }).await?
+        };
+
+        // Only an own message can be tracked, so an audience needs a second copy, which readers skip.
+        let sequence = match earlier.filter(|_| audience.is_none()) {
+            Some((sequence, _)) => sequence,
+            None => self.announce(&value, confirmed.version, id).await?,
+        };
+        let reach = match audience {
+            Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
+            None => None,
+        };
+
+        Ok(v1::PublishResponse {
+            sequence,
+            reach,
+            is_repetition: confirmed.is_repetition,
+            keeps_value: false,
+            had_no_value: value.payload.is_none() && !confirmed.had_value,
+            version: to_bytes(value.payload.as_ref().map(|_| confirmed.version)),
+        })
+    }
+
+    async fn confirm(&self, mut attempts: Attempts) -> Result<Confirmed, Status> {
+        let ended = self.within_limit(self.attempt_until_decided(&mut attempts)).await;
+        let confirmed = ended.map_err(|error| attempts.explain(error))?;
+
+        if let Some(holder) = &attempts.holder
+            && holder.check().await.is_err()
+        {
+            return Err(with_outcome(
+                Code::Aborted,
+                "the lock has ended before the change was confirmed, so the next holder may have missed it",
+                UNKNOWN,
+            ));
+        }
+        Ok(confirmed)
+    }
+
+    async fn attempt_until_decided(&self, attempts: &mut Attempts) -> Result<Confirmed, Status> {
+        let value = Arc::clone(&attempts.value);
+        self.check_change(&value).await?;
+
+        loop {
+            // K12: the base is older than this check, and the next holder begins after it. So this attempt cannot replace
+            // a change of the next holder, however long it takes.
+            let change = Change { value: Arc::clone(&value), base: attempts.base() };
+            if let Some(holder) = &attempts.holder {
+                holder.check().await?;
+            }
+
+            let lost_before = attempts.lost_counter;
+            attempts.lost_counter.get_or_insert(value.version.counter());
+            let answer = match self.submit_change(&change).await {
+                Err(error) if Failure::of(&error).is_uncertain() => {
+                    self.unless_closed(sleep(RETRY_DELAY)).await?;
+                    continue;
+                }
+                answer => answer,
+            };
+            attempts.lost_counter = lost_before;
+
+            let v1::ChangeValueResponse { is_done, version, had_value, is_repetition } = answer?;
+            match to_version(&version)? {
+                Some(version) if is_done => {
+                    // An attempt of this call is no repetition for the client.
+                    let is_repetition =
+                        is_repetition && lost_before != Some(value.version.counter());
+                    return Ok(Confirmed { version, had_value, is_repetition });
+                }
+                version => attempts.on_moved(Seen { version, has_value: had_value })?,
+            }
+        }
+    }
+
+    /// Reads the topic first where a submitted change would have an unknown outcome, or might be a mistake.
+    async fn check_change(&self, value: &Value) -> Result<(), Status> {
+        let may_be_pattern = value.payload.is_none() && value.topic.as_str().contains('*');
+        if self.group.has(Need::Majority) && !may_be_pattern {
+            return Ok(());
+        }
+
+        let topic = value.topic.to_string();
+        let read = v1::ValuesRequest { topic, sizes_only: true, ..<_>::default() };
+        let has_value = !self.values(read).await?.values.is_empty();
+        if may_be_pattern && !has_value { Err(pattern_error(&value.topic)) } else { Ok(()) }
+    }
+
+    /// Publishes the rumor of a confirmed change, which brings it to observers and subscribers. Returns its number.
+    async fn announce(
+        &self,
+        value: &Value,
+        version: Version,
+        id: Option<MessageId>,
+    ) -> Result<u64, Status> {
+        let mut value = value.clone();
+        value.version = version;
+
+        let announced = self.publisher(value.topic.clone(), id).announce(Arc::new(value)).await;
+        let sequence =
+            announced.map_err(|error| unknown(format!("the value has changed, but {error}")))?;
+        self.published.fetch_add(1, Ordering::Relaxed);
+        Ok(sequence)
+    }
+}
+
+/// Returns the number by which the members recognize all attempts at a change.
+fn change_id(id: Option<MessageId>, content: Option<&Bytes>) -> u64 {
+    let Some(id) = id else { return random_id() };
+
+    let content = content.map_or(0, |content| hash64(content));
+    hash64([id.series, id.number, content].map(u64::to_be_bytes).as_flattened())
+}

@@ -1,0 +1,167 @@
+//! Brings reads and changes of values to a member, which takes them into a round of all members (K14).
+
+use super::{Messages, publishing::retain_error, to_topic};
+use crate::group::route::{Policy, RETRY_DELAY};
+use bytes::Bytes;
+use roundelay::{
+    Name,
+    core::values::{Base, Change, Outcome},
+    values::{RetainError, VALUE_BYTES_MAX, Value, Version},
+};
+use roundelay_agent_core::readiness::Need;
+use roundelay_client::{
+    api::{Failure, Reply, cursor::version_bytes, invalid, unavailable, unknown, v1},
+    connection::Client,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+use tonic::Status;
+
+/// After this time, a call fails with the reason for its wait. Clients repeat it within their own limits.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a waiting call checks for a majority. Without one, it fails early, so that the user learns the reason.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Links refuse counters from twice this number on, and each change may add one.
+const COUNTER_MAX: u64 = 1 << 62;
+
+const NO_MAJORITY: &str = "values need the members, and the agent cannot reach a majority of them; \
+                           `roundelay doctor` says what to do";
+const TOO_SLOW: &str = "values need the members, and one of them is behind, slow or cannot save; \
+                        `roundelay doctor` may show which";
+
+impl Messages {
+    /// Fails if the members do not answer in time.
+    pub(super) async fn within_limit<T>(
+        &self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        tokio::select! {
+            biased;
+            ended = Box::pin(work) => ended,
+            () = self.group.cut_off(CHECK_INTERVAL) => Err(unavailable(NO_MAJORITY)),
+            () = sleep(TIMEOUT) => Err(unavailable(TOO_SLOW)),
+        }
+    }
+
+    /// Makes a call in this agent or at its member, and repeats it for as long as the policy allows.
+    pub(super) async fn at_members<R: Clone, T, Own, Relayed>(
+        &self,
+        policy: Policy,
+        request: R,
+        own: impl Fn(R) -> Own,
+        relayed: impl Fn(Client, R) -> Relayed,
+    ) -> Result<T, Status>
+    where
+        Own: Future<Output = Result<T, Status>>,
+        Relayed: Future<Output = Reply<T>>,
+    {
+        loop {
+            match self.group.route.call(policy, request.clone(), &own, &relayed).await {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(error) if policy.repeats(Failure::of(&error)) => sleep(RETRY_DELAY).await,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Returns None if the node becomes an observer, for which no round ends.
+    pub(super) async fn while_member<T>(&self, round: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            ended = round => Some(ended),
+            () = self.node.wait_role(true) => None,
+        }
+    }
+
+    /// Makes one attempt at a change. An error says whether the change may have taken effect.
+    pub(super) async fn submit_change(
+        &self,
+        change: &Change,
+    ) -> Result<v1::ChangeValueResponse, Status> {
+        let own = |change| self.change_here(change);
+        let relayed = |mut member: Client, change| async move {
+            member.change_value(to_request(&change)).await
+        };
+        self.at_members(Policy::CheckedWrite, change.clone(), own, relayed).await
+    }
+
+    /// Serves the attempt of an observer.
+    pub(crate) async fn change_for_observer(
+        &self,
+        request: v1::ChangeValueRequest,
+    ) -> Result<v1::ChangeValueResponse, Status> {
+        let change = to_change(request)?;
+        self.admit(Need::Publish).await?;
+        self.change_here(change).await
+    }
+
+    async fn change_here(&self, change: Change) -> Result<v1::ChangeValueResponse, Status> {
+        if self.node.observes() {
+            return Err(unavailable("this agent is an observer"));
+        }
+
+        let answer = |is_done, version: Option<Version>, had_value| v1::ChangeValueResponse {
+            is_done,
+            version: to_bytes(version),
+            had_value,
+            is_repetition: false,
+        };
+        match self.while_member(self.node.confirm_change(change)).await {
+            Some(Outcome::Done { version, had_value }) => {
+                Ok(answer(true, Some(version), had_value))
+            }
+            Some(Outcome::Repeated(version)) => Ok(v1::ChangeValueResponse {
+                is_repetition: true,
+                ..answer(true, Some(version), true)
+            }),
+            Some(Outcome::Moved { version, has_value }) => Ok(answer(false, version, has_value)),
+            Some(Outcome::Refused(reason)) => Err(retain_error(RetainError::from_refusal(reason))),
+            Some(Outcome::Unknown) | None => Err(unknown("the agent is no longer a member")),
+        }
+    }
+}
+
+/// Reads a version, which is empty for a topic that has had no change.
+pub(super) fn to_version(bytes: &[u8]) -> Result<Option<Version>, Status> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+
+    let version = bytes.try_into().map(|bytes| Version::from_number(u128::from_be_bytes(bytes)));
+    let valid = version.ok().filter(|version| version.counter() < 2 * COUNTER_MAX);
+    valid.map(Some).ok_or_else(|| invalid("the version is not valid; take it from `get`"))
+}
+
+pub(super) fn to_bytes(version: Option<Version>) -> Bytes {
+    version.map(|version| version_bytes(version.to_number())).unwrap_or_default()
+}
+
+fn to_request(Change { value, base }: &Change) -> v1::ChangeValueRequest {
+    v1::ChangeValueRequest {
+        id: value.version.writer(),
+        topic: value.topic.to_string(),
+        payload: value.payload.clone(),
+        origin: value.origin.to_string(),
+        time_ms: value.time_ms,
+        counter: value.version.counter(),
+        base: match *base {
+            Base::Any => None,
+            Base::Blank => Some(Bytes::new()),
+            Base::Version(version) => Some(to_bytes(Some(version))),
+        },
+    }
+}
+
+fn to_change(request: v1::ChangeValueRequest) -> Result<Change, Status> {
+    let v1::ChangeValueRequest { id, topic, payload, origin, time_ms, counter, base } = request;
+    let origin = Name::new(&origin).map_err(invalid)?;
+    if counter >= COUNTER_MAX || payload.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
+        return Err(invalid("the version or the value is too large"));
+    }
+
+    // Without the copy, the value would keep the whole buffer of its call.
+    let payload = payload.map(|payload| Bytes::copy_from_slice(&payload));
+    let value = Value::new(to_topic(&topic)?, Version::new(counter, id), origin, time_ms, payload);
+    let base = base.map(|base| to_version(&base)).transpose()?;
+    Ok(Change { value: Arc::new(value), base: base.map_or(Base::Any, Base::of) })
+}
