@@ -341,7 +341,7 @@ impl Readiness {
         awaited.map_or(Ok(()), |it| Reason::Behind.before(it.deadline, facts.now))
     }
 
-    /// Values need no majority, but an agent without one may be cut off from their publishers.
+    /// Local values need no majority, but an agent without one may be cut off from their publishers.
     fn values(&self, facts: &Facts) -> Verdict {
         self.caught_up(facts.now)?;
         self.group(facts)?;
