@@ -372,6 +372,11 @@ impl Multicast {
         self.membership.as_ref().is_some_and(|member| member.role.is_behind)
     }
 
+    /// Whether this member has agreed to gather a cut (T7).
+    pub(crate) fn has_cut_to_gather(&self) -> bool {
+        self.membership.as_ref().is_some_and(|member| member.gathering.is_some())
+    }
+
     /// Whether this node has a durable log (T9).
     pub fn is_durable(&self) -> bool {
         self.order().config.durable

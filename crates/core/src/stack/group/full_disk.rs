@@ -26,7 +26,10 @@ impl Group {
     /// no lock would be granted until its disk has room. C is behind, so it delivers nothing of the cut, and enters the
     /// next view only as a newcomer. B has saved the cut before it proposed it, and is the only source of the order anyway.
     pub(super) fn skip_cut_without_room(&mut self, cx: &mut Cx<'_>) {
-        if self.is_behind_without_room() && self.change.machine.gathers_for_another() {
+        // The order ignores a cut that lies before its own position, and such a value must get no vote.
+        let has_cut = self.order.as_ref().is_some_and(|order| order.machine.has_cut_to_gather());
+
+        if has_cut && self.is_behind_without_room() && self.change.machine.gathers_for_another() {
             self.change.command(change::Command::Gathered, cx);
         }
     }
