@@ -7,6 +7,8 @@
 //! `local_holds` is the table of this machine's holds, and `hold_file` saves it for a restart. `renewer` and `releaser`
 //! work through that table. They reach the group through `hold_calls`, which a member answers in `holds`.
 //!
+//! `fencing` decides whether a change of a value may still use a grant. It asks `grants`, and then `endings`.
+//!
 //! `table` and `pages` list the locks of the whole group, `stuck` explains them, and `breaking` stops their holders.
 
 pub(crate) mod acquire;
@@ -14,6 +16,8 @@ pub(crate) mod breaking;
 pub(crate) mod call;
 pub(crate) mod drain;
 mod driver;
+mod endings;
+pub(crate) mod fencing;
 pub(crate) mod grants;
 mod hold_calls;
 pub(crate) mod hold_file;

@@ -6,8 +6,8 @@ use crate::{
     group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
     locks::{
-        acquire::Acquirer, drain::Drain, grants::Grants, hold_file::HoldFile, holds::MemberHolds,
-        sessions::LockSessions, table::LockTable,
+        acquire::Acquirer, drain::Drain, fencing::Fencing, grants::Grants, hold_file::HoldFile,
+        holds::MemberHolds, sessions::LockSessions, table::LockTable,
     },
     message_log::{GroupOfLog, Labeled, MessageLog},
     messages::Messages,
@@ -83,6 +83,8 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
         });
+        let fencing =
+            Arc::new(Fencing { table: table.clone(), endings: hold_file.endings.clone() });
         let acquirer = Acquirer::new(table.clone(), holds.clone(), hold_file);
 
         let messages = Arc::new(Messages::new(
@@ -122,6 +124,7 @@ impl AgentState {
             doctor: <_>::default(),
             left: Shutdown::new(),
             grants,
+            fencing,
             drain,
             holds,
             table,

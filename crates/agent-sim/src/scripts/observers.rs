@@ -88,7 +88,7 @@ async fn least_time_to_spare(grace: Duration, time: Duration) -> Duration {
         deadline.renew(Duration::from_nanos(renewed.deadline_ns));
     }
 
-    calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await.unwrap();
+    calls.unlock(v1::UnlockRequest { ticket: granted.ticket, ..<_>::default() }).await.unwrap();
     least
 }
 

@@ -3,7 +3,9 @@
 use super::{
     acquire::{Acquirer, Grant},
     call::{FirstGrant, LockCall},
-    grants::{Order, Release, Work},
+    endings::Ending,
+    fencing::agent_id,
+    grants::{Order, Parting, Release, Work},
     holds::is_broken,
     local_holds::{RenewedHold, State},
 };
@@ -45,6 +47,8 @@ pub(super) struct Driver<'a> {
     greeting: Option<(Option<v1::Due>, v1::Granted)>,
     /// The deadline as the client sees it, once it has started.
     deadline: Option<Deadline>,
+    /// Whether the session has reported a loss, or the client has run out of time.
+    is_lost: bool,
 
     grant: Option<Grant>,
     is_grant_lost: bool,
@@ -148,6 +152,7 @@ impl<'a> Driver<'a> {
             orders,
             greeting: Some(greeting),
             deadline: None,
+            is_lost: false,
             grant: None,
             is_grant_lost: false,
             hold: None,
@@ -300,8 +305,12 @@ impl Driver<'_> {
         if let Some(due) = due {
             self.call.try_send(Kind::Due(due));
         }
-        let granted =
-            v1::Granted { ticket: self.ticket, deadline_ns: deadline.as_nanos(), ..granted };
+        let granted = v1::Granted {
+            ticket: self.ticket,
+            deadline_ns: deadline.as_nanos(),
+            agent: agent_id(&self.acquirer.node),
+            ..granted
+        };
         self.call.try_send(Kind::Granted(granted));
 
         let grace =
@@ -343,6 +352,7 @@ impl Driver<'_> {
         self.returning = None;
 
         self.record_loss(loss);
+        self.acquirer.grants.note_deadline(self.ticket, end);
 
         let broken = Some(matches!(loss, Loss::Broken(_)));
         let lost =
@@ -352,7 +362,9 @@ impl Driver<'_> {
         }
     }
 
-    fn record_loss(&self, loss: &Loss) {
+    fn record_loss(&mut self, loss: &Loss) {
+        self.is_lost = true;
+
         // An observer may keep the lock of its client as a hold, so only its own session knows of a loss.
         let Self { call, acquirer, first, .. } = *self;
         if !call.request.relayed {
@@ -411,6 +423,7 @@ impl Driver<'_> {
         let Acquirer { grants, releaser, .. } = self.acquirer;
         let started = Instant::now();
         self.returning = None;
+        self.end_grant();
 
         if self.has_unused_run() {
             releaser.withdraw_run(&self.call.request, self.first.fence).await;
@@ -433,6 +446,29 @@ impl Driver<'_> {
         }
     }
 
+    /// Stops the changes of values under this grant, before the next holder can start (K12).
+    fn end_grant(&self) {
+        let Acquirer { grants, releaser, .. } = self.acquirer;
+        grants.note_deadline(self.ticket, Time::ZERO);
+        if self.greeting.is_some() || self.call.request.relayed {
+            return;
+        }
+
+        let parting = match self.work() {
+            Some(Work::Ended { parting, .. }) if !self.is_lost => parting,
+            _ => Parting::Lost,
+        };
+        let released_ns = (parting != Parting::Lost).then(|| now().as_nanos());
+        let ending =
+            Ending { lock: self.call.lock.to_string(), fence: self.first.fence, released_ns };
+
+        if parting == Parting::LeavesProcesses {
+            releaser.file.add_lasting(ending);
+        } else {
+            releaser.file.endings.add(ending);
+        }
+    }
+
     /// Returns whether a job has begun in the group, although its client has not started it.
     fn has_unused_run(&self) -> bool {
         match &self.greeting {
@@ -448,7 +484,7 @@ impl Driver<'_> {
     /// Records the result of a job while its lock is still held. Fails if it may not be recorded.
     async fn record_and_release_grant(&mut self) -> Result<(), Status> {
         let exit_code = match self.work() {
-            Some(Work::Ended { exit_code }) => exit_code,
+            Some(Work::Ended { exit_code, .. }) => exit_code,
             Some(Work::Declined) | None => None,
         };
         if let (Some(job), Some(code @ 1..)) = (&self.call.job, exit_code) {

@@ -68,7 +68,7 @@ struct Held {
     /// Whether the client has started its work, and may not have stopped it yet.
     is_in_use: bool,
     since: Instant,
-    /// The last deadline of the client on the boot clock, once it has started.
+    /// The last deadline of the client on the boot clock. It is zero before the start and after the end of its work.
     deadline: Time,
     /// How long a leaving agent waits for the client.
     stop_time: Duration,
@@ -95,7 +95,29 @@ pub(crate) enum Work {
     /// The client has not started.
     Declined,
     /// The exit code is the result of the job, if the lock has one.
-    Ended { exit_code: Option<u32> },
+    Ended { exit_code: Option<u32>, parting: Parting },
+}
+
+/// How a client leaves its lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Parting {
+    Orderly,
+    /// The release is orderly, and processes that know the grant go on.
+    LeavesProcesses,
+    Lost,
+}
+
+impl Work {
+    pub(crate) fn of(request: &v1::UnlockRequest) -> Self {
+        let parting = if request.is_lost {
+            Parting::Lost
+        } else if request.leaves_processes {
+            Parting::LeavesProcesses
+        } else {
+            Parting::Orderly
+        };
+        Self::Ended { exit_code: request.exit_code, parting }
+    }
 }
 
 // For the sessions.
@@ -240,8 +262,11 @@ impl Grants {
     /// Returns the deadline of the client on this machine that has this fencing token.
     pub(super) fn deadline(&self, lock: &LockName, fence: u64) -> Option<Time> {
         let all = self.all.borrow();
-        let mut clients = all.clients.range(keys_of(lock)).map(|(_, held)| held);
-        Some(clients.find(|held| held.fence == fence && !held.is_relayed)?.deadline)
+        let clients = all.clients.range(keys_of(lock)).map(|(_, held)| held);
+        clients
+            .filter(|held| held.fence == fence && !held.is_relayed)
+            .map(|held| held.deadline)
+            .max()
     }
 
     /// Returns the guard with this ticket and its client, unless the lock was broken.

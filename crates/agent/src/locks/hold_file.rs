@@ -1,9 +1,13 @@
-//! Saves the table of this machine's holds in the data directory, for the next instance of the agent.
+//! Saves the table of this machine's holds in the data directory, for the next instance of the agent. The file also has
+//! the releases that have left processes behind.
 //!
 //! No client waits for this file, so it may be late, old or missing. That is safe, because each record stays true: an id
 //! is never used again, and a client that has stopped does not start again.
 
-use super::local_holds::{LocalHolds, Record, State};
+use super::{
+    endings::{Ending, Endings},
+    local_holds::{LocalHolds, Record, State},
+};
 use crate::os::Boot;
 use roundelay::{
     file::{self, LOCAL_HOLDS},
@@ -29,6 +33,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) struct HoldFile {
     pub(crate) holds: Arc<LocalHolds>,
+    pub(crate) endings: Arc<Endings>,
     path: Option<PathBuf>,
     boot: Option<Boot>,
     /// Has seen the changes that are saved. It is locked during a write.
@@ -39,6 +44,8 @@ pub(crate) struct HoldFile {
 struct Content {
     boot: Option<Boot>,
     holds: BTreeMap<u64, Record>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    released: Vec<Ending>,
 }
 
 impl HoldFile {
@@ -47,12 +54,24 @@ impl HoldFile {
         let path = dir.map(|dir| dir.join(LOCAL_HOLDS));
         let content = path.as_deref().map(read).unwrap_or_default();
 
+        // No process outlasts a boot.
+        let endings = Arc::<Endings>::default();
+        if content.boot == boot {
+            content.released.iter().for_each(|ending| endings.add_lasting(ending.clone()));
+        }
+
         let holds = Arc::<LocalHolds>::default();
         let saved = Mutex::new(holds.watch_records());
         for (id, record) in content.records_for(boot.as_ref()) {
             holds.restore(HoldId(id), record);
         }
-        Self { holds, path, boot, saved }
+        Self { holds, endings, path, boot, saved }
+    }
+
+    /// Notes a release that the next instance of the agent has to know, too.
+    pub(super) fn add_lasting(&self, ending: Ending) {
+        self.endings.add_lasting(ending);
+        self.holds.request_save();
     }
 
     /// Saves the records after each change, and repeats a write that has failed. Never returns.
@@ -88,7 +107,11 @@ impl HoldFile {
         }
 
         saved.mark_unchanged();
-        let content = Content { boot: self.boot.clone(), holds: self.holds.records() };
+        let content = Content {
+            boot: self.boot.clone(),
+            holds: self.holds.records(),
+            released: self.endings.lasting(),
+        };
         let write = move || file::replace(&path, &serde_json::to_vec(&content)?);
         spawn_blocking(write).await.unwrap_or(Ok(())).inspect_err(|_| saved.mark_changed())
     }

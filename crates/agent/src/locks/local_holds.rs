@@ -162,6 +162,11 @@ impl LocalHolds {
         self.table().change(id, |entry| _ = entry.state.take_if(|it| *it == state));
     }
 
+    /// Has the records saved again, because another part of their file has changed.
+    pub(super) fn request_save(&self) {
+        self.table().record_changes.send_replace(());
+    }
+
     fn table(&self) -> MutexGuard<'_, Table> {
         self.0.lock().expect("nothing panics with this lock")
     }

@@ -223,7 +223,8 @@ impl RelayedLock {
 
     /// Releases the lock. Fails if the result of its job may not be recorded.
     pub(super) async fn release(mut self, exit_code: Option<u32>) -> Result<(), Status> {
-        let request = v1::UnlockRequest { ticket: self.granted.ticket, exit_code };
+        let request =
+            v1::UnlockRequest { ticket: self.granted.ticket, exit_code, ..<_>::default() };
         let limit = if exit_code.is_some() { SLOW_TIMEOUT } else { ANSWER_TIMEOUT };
         let error = match timeout(limit, self.calls.unlock(request)).await {
             Ok(Ok(_)) => return Ok(()),

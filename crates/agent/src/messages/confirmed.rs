@@ -31,7 +31,7 @@ use roundelay_client::api::{
 };
 use std::sync::{Arc, atomic::Ordering};
 use tokio::time::sleep;
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// The clock of a client may be this far ahead. A version from the future would outrank later local changes.
 const CLIENT_LEAD_MAX_MS: u64 = 86_400_000;
@@ -202,20 +202,18 @@ impl Messages {
         let ended = self.within_limit(self.attempt_until_decided(&mut attempts)).await;
         let confirmed = ended.map_err(|error| attempts.explain(error))?;
 
-        if let Some(holder) = &attempts.holder
-            && holder.check().await.is_err()
-        {
-            return Err(with_outcome(
-                Code::Aborted,
-                "the lock has ended before the change was confirmed, so the next holder may have missed it",
-                UNKNOWN,
-            ));
+        if let Some(holder) = &attempts.holder {
+            holder.confirm().await?;
         }
         Ok(confirmed)
     }
 
     async fn attempt_until_decided(&self, attempts: &mut Attempts) -> Result<Confirmed, Status> {
         let value = Arc::clone(&attempts.value);
+        // Without a majority, this ends the attempts of a client that has lost its lock.
+        if let Some(holder) = &attempts.holder {
+            holder.check().await?;
+        }
         self.check_change(&value).await?;
 
         loop {

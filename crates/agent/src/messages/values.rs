@@ -6,7 +6,7 @@ use super::{
     holder::Holder,
     rumor_log::{Retention, with_version},
 };
-use crate::group::route::Policy;
+use crate::{group::route::Policy, locks::fencing::Fencing};
 use roundelay::{Topic, core::values::Table, values::Value};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::{
@@ -29,8 +29,9 @@ impl Messages {
     pub(crate) async fn retain(
         self: &Arc<Self>,
         request: v1::RetainRequest,
+        fencing: &Arc<Fencing>,
     ) -> Result<v1::PublishResponse, Status> {
-        let holder = Holder::of(&request);
+        let holder = Holder::of(&request, fencing);
         let condition = request.condition.map(Condition::parse).transpose()?;
         let message = request.message.ok_or_else(|| invalid("the request has no message"))?;
         if request.remove && !message.payload.is_empty() {
@@ -52,7 +53,11 @@ impl Messages {
         }
 
         let deadline = match holder {
-            Some(holder) => holder.check().await?,
+            Some(holder) => {
+                // The lock may end during this wait.
+                self.admit(Need::Retain).await?;
+                holder.check().await?
+            }
             None => None,
         };
         self.publish_one(message, retention, deadline).await

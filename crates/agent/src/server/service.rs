@@ -19,6 +19,7 @@ use crate::{
         breaking,
         call::{ClosedByAgent, LockCall},
         drain::{Drain, Purpose},
+        fencing::Fencing,
         grants::{Grants, Work},
         holds::{MemberHolds, with_validity},
         jobs,
@@ -52,6 +53,7 @@ pub(crate) struct Calls {
     pub(crate) group: Arc<GroupState>,
     pub(crate) sessions: LockSessions,
     pub(crate) grants: Arc<Grants>,
+    pub(crate) fencing: Arc<Fencing>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
     pub(crate) table: Arc<LockTable>,
@@ -241,9 +243,9 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
-        let v1::UnlockRequest { ticket, exit_code } = *request.get_ref();
+        let ticket = request.get_ref().ticket;
         Confinement::of(&request).check_ticket(ticket)?;
-        self.release_grant(ticket, Work::Ended { exit_code }).await
+        self.release_grant(ticket, Work::of(request.get_ref())).await
     }
 
     async fn decline(&self, request: Request<v1::DeclineRequest>) -> Reply<v1::UnlockResponse> {
@@ -523,7 +525,11 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
-        self.calls.messages.retain(request.into_inner()).await.map(Response::new)
+        self.calls
+            .messages
+            .retain(request.into_inner(), &self.calls.fencing)
+            .await
+            .map(Response::new)
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {

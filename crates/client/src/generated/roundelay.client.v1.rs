@@ -533,6 +533,19 @@ pub struct Granted {
     /// For an observer: this member misses another one, so the client should start only with a hold.
     #[prost(bool, tag = "7")]
     pub advises_hold: bool,
+    /// Identifies the agent in a Grant. A restart does not change it.
+    #[prost(fixed64, tag = "8")]
+    pub agent: u64,
+}
+/// One grant of a lock, as in Granted. An agent ignores the grants of other agents.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Grant {
+    #[prost(fixed64, tag = "1")]
+    pub agent: u64,
+    #[prost(string, tag = "2")]
+    pub lock: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub fence: u64,
 }
 /// The lock has a new deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -564,6 +577,12 @@ pub struct UnlockRequest {
     /// result, the job may run again.
     #[prost(uint32, optional, tag = "2")]
     pub exit_code: ::core::option::Option<u32>,
+    /// The client regards the lock as lost, so the agent refuses all further changes that name this grant.
+    #[prost(bool, tag = "3")]
+    pub is_lost: bool,
+    /// Processes that know this grant go on without the lock. The agent accepts their changes even after its restart.
+    #[prost(bool, tag = "4")]
+    pub leaves_processes: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockResponse {}
@@ -1249,7 +1268,7 @@ pub struct Repetition {
     #[prost(uint64, tag = "3")]
     pub after: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RetainRequest {
     #[prost(message, optional, tag = "1")]
     pub message: ::core::option::Option<PublishRequest>,
@@ -1267,6 +1286,13 @@ pub struct RetainRequest {
     /// changes on different machines, the later time wins. Not with a condition.
     #[prost(bool, tag = "5")]
     pub local: bool,
+    /// With "under_lock": the grants under which the change began. Each has to be in force, or to have been released with
+    /// Unlock before "began_ns". Otherwise the call fails with ABORTED. Unlike a deadline, this also covers a break.
+    #[prost(message, repeated, tag = "8")]
+    pub grants: ::prost::alloc::vec::Vec<Grant>,
+    /// With "grants": when the change began, before any wait for its input. Same clock as in Granted.
+    #[prost(uint64, tag = "9")]
+    pub began_ns: u64,
     /// When the first attempt began, in milliseconds since 1970. Send the same in each attempt. If the topic has not changed
     /// since then, the agent knows that a repetition is safe. Otherwise its outcome may be unknown.
     #[prost(uint64, tag = "15")]
@@ -2233,8 +2259,8 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReportStopping"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
-        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client.
+        /// Returns the deadline that a client of this agent has for its lock. Fails with UNAVAILABLE while a restarted agent
+        /// waits for that client.
         pub async fn deadline(
             &mut self,
             request: impl tonic::IntoRequest<super::DeadlineRequest>,
@@ -3343,8 +3369,8 @@ pub mod agent_server {
             tonic::Response<super::StoppingResponse>,
             tonic::Status,
         >;
-        /// Returns the deadline that a client of this agent has for its lock. A process that has inherited the lock needs it for
-        /// RetainRequest.deadline_ns. Fails with UNAVAILABLE while a restarted agent waits for that client.
+        /// Returns the deadline that a client of this agent has for its lock. Fails with UNAVAILABLE while a restarted agent
+        /// waits for that client.
         async fn deadline(
             &self,
             request: tonic::Request<super::DeadlineRequest>,

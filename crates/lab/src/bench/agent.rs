@@ -153,7 +153,7 @@ async fn lock(calls: &mut Client) -> anyhow::Result<u64> {
     let mut fence = None;
     while let Some(event) = events.message().await? {
         if let Some(v1::lock_event::Kind::Granted(granted)) = event.kind {
-            calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await?;
+            calls.unlock(v1::UnlockRequest { ticket: granted.ticket, ..<_>::default() }).await?;
             fence = Some(granted.fence);
         }
     }

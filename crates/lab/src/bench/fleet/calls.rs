@@ -68,7 +68,7 @@ pub(super) async fn lock_once(address: &str, lock: &str) -> anyhow::Result<()> {
     let request = v1::LockRequest { lock: lock.into(), ..Default::default() };
 
     let (granted, _call) = acquire(&mut calls, request).await?.context("the lock was skipped")?;
-    calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await?;
+    calls.unlock(v1::UnlockRequest { ticket: granted.ticket, ..<_>::default() }).await?;
     Ok(())
 }
 

@@ -175,7 +175,7 @@ impl Clients {
         if from < until {
             self.ledger.borrow_mut().grants.push(Grant { fence: granted.fence, from, until });
         }
-        calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await?;
+        calls.unlock(v1::UnlockRequest { ticket: granted.ticket, ..<_>::default() }).await?;
         Ok(())
     }
 
@@ -185,7 +185,8 @@ impl Clients {
             return Ok(());
         };
 
-        let success = v1::UnlockRequest { ticket: granted.ticket, exit_code: Some(0) };
+        let success =
+            v1::UnlockRequest { ticket: granted.ticket, exit_code: Some(0), ..<_>::default() };
         let is_recorded = calls.unlock(success).await.is_ok();
         self.ledger.borrow_mut().runs.push(Run { fence: granted.fence, called_ms, is_recorded });
         Ok(())

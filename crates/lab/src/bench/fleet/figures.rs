@@ -175,7 +175,13 @@ async fn call_job(clients: &[Client]) -> anyhow::Result<Duration> {
         let Some((granted, _call)) = calls::acquire(&mut calls, request).await? else {
             return anyhow::Ok(0);
         };
-        calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: Some(0) }).await?;
+        calls
+            .unlock(v1::UnlockRequest {
+                ticket: granted.ticket,
+                exit_code: Some(0),
+                ..<_>::default()
+            })
+            .await?;
         Ok(1)
     };
 
