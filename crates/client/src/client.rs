@@ -11,11 +11,13 @@ pub(crate) mod lock;
 pub(crate) mod members;
 pub(crate) mod read;
 pub(crate) mod stream;
+pub(crate) mod version;
 pub(crate) mod write;
 
 use crate::{
     AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
     LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
+    api::v1,
     calls::set_paused,
     connector::Connector,
     link::{Link, Notice, Patience, Policy, Target, runs_under_lock},
@@ -35,6 +37,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct Client {
     timeout: Option<Duration>,
+    is_local: bool,
     calls: Connector,
     /// Locks have their own connection, so that no large message delays a renewal.
     locks: Connector,
@@ -64,7 +67,7 @@ impl Client {
         link.local_status().await.map_err(Error::of)?;
 
         let locks = Connector::shared(target);
-        Ok(Self { timeout: None, calls, locks, guards: Guards::default() })
+        Ok(Self { timeout: None, is_local: false, calls, locks, guards: Guards::default() })
     }
 
     /// Returns a clone whose calls each have this time limit. For a lock or a stream, it limits the wait until that begins.
@@ -74,6 +77,15 @@ impl Client {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self.clone() }
+    }
+
+    /// Returns a clone that reads and changes values only at the agent of this machine. That needs no majority.
+    ///
+    /// A read may return an old value. A change spreads by gossip, and is lost if the machine fails before that. Of two
+    /// such changes on different machines, the later time wins. Other calls are not affected.
+    #[must_use]
+    pub fn local(&self) -> Self {
+        Self { is_local: true, ..self.clone() }
     }
 
     /// Acquires a lock, which is exclusive across the group by default. Locks are not reentrant.
@@ -181,9 +193,18 @@ impl Client {
 
     /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.
     ///
-    /// While this client or a clone has a [`Guard`](crate::Guard), the call returns when all members have the value.
-    /// If the calling task has acquired that guard, and its lock expires while the change waits, the call fails with
-    /// [`Lost`](crate::ErrorKind::Lost), or with an unknown outcome if the agent has applied it before.
+    /// The call returns when a majority has saved the value. It fails with [`Lost`](crate::ErrorKind::Lost) if the
+    /// calling task still has the [`Guard`](crate::Guard) of a lost lock, and its time to stop is over. For a task that
+    /// has acquired no guard, all guards of this client and its clones count.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// if let Some(value) = client.get("release").await? {
+    ///     client.set("release", "2.1").if_version(value.version).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn set(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
         PublishBuilder::new(self.clone(), topic, payload.into(), Retention::Retain)
     }
@@ -206,10 +227,7 @@ impl Client {
         SendBuilder::new(self.clone(), payload.into())
     }
 
-    /// Returns the value of a topic. Fails if the agent has none, but cannot know that its group has none.
-    ///
-    /// While this client or a clone has a [`Guard`](crate::Guard), the call sees each value that an earlier holder has
-    /// set, or it fails. Under exclusive locks, only the first read of a topic after a grant waits for the members.
+    /// Returns the current value of a topic. That needs a majority, unless the client is [local](Client::local).
     pub async fn get(&self, topic: &str) -> Result<Option<Value>, Error> {
         Ok(self.read(topic, false).await?.pop())
     }
@@ -245,8 +263,14 @@ impl Client {
     }
 
     async fn read(&self, topic: &str, is_pattern: bool) -> Result<Vec<Value>, Error> {
-        let awaited = Awaited::values(self.is_under_lock());
-        self.call(awaited, |link| Box::pin(read::values(link, topic.into(), is_pattern))).await
+        let awaited = Awaited::values(self.is_local);
+        let request = v1::ValuesRequest {
+            topic: topic.into(),
+            is_pattern,
+            local: self.is_local,
+            ..<_>::default()
+        };
+        self.call(awaited, |link| Box::pin(read::values(link, request))).await
     }
 
     /// Runs a call on the shared connection, within the time limit.
@@ -276,13 +300,7 @@ impl Client {
     /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.
     fn link(&self) -> BoxFuture<'_, anyhow::Result<Link>> {
         let patience = Patience::within(self.timeout);
-        let under_lock = self.guards.under_lock();
-
-        Box::pin(async move {
-            let mut link = Link::when_running(self.calls.clone(), patience, log).await?;
-            link.under_lock = under_lock;
-            Ok(link)
-        })
+        Box::pin(Link::when_running(self.calls.clone(), patience, log))
     }
 
     fn is_under_lock(&self) -> bool {

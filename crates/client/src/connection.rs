@@ -78,6 +78,8 @@ pub struct Agent {
     pub socket: Arc<SharedSocket>,
     /// Whether the agent is on this machine.
     pub is_here: bool,
+    /// Whether the connection uses a key or a certificate.
+    pub has_credentials: bool,
     /// Until this time, calls also wait for an agent that does not respond.
     pub waits_until: Option<Instant>,
 }
@@ -158,7 +160,14 @@ impl Agent {
         let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
         let calls =
             handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
-        Ok(Self { address, calls, socket, is_here: true, waits_until: None })
+        Ok(Self {
+            address,
+            calls,
+            socket,
+            is_here: true,
+            has_credentials: false,
+            waits_until: None,
+        })
     }
 
     /// Starts to use a connection to `ip`, with TLS if there are credentials.
@@ -183,7 +192,14 @@ impl Agent {
 
             let calls =
                 handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
-            return Ok(Self { address, calls, socket, is_here, waits_until: None });
+            return Ok(Self {
+                address,
+                calls,
+                socket,
+                is_here,
+                has_credentials: false,
+                waits_until: None,
+            });
         };
 
         let refused = |error: io::Error| {
@@ -199,7 +215,7 @@ impl Agent {
         };
 
         let calls = handshake(Box::new(stream), is_here).await.map_err(refused)?;
-        Ok(Self { address, calls, socket, is_here, waits_until: None })
+        Ok(Self { address, calls, socket, is_here, has_credentials: true, waits_until: None })
     }
 
     /// The answer of the agent if it does not serve this connection.

@@ -1,6 +1,6 @@
 //! Errors, worded for their two kinds of readers: users of a command, and Rust programs.
 
-use crate::{ErrorKind, api::Failure, retry::Retry};
+use crate::{ErrorKind, Version, api::Failure, retry::Retry};
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status, metadata::MetadataValue};
 
@@ -49,6 +49,15 @@ pub struct Postponed(pub Explanation);
 #[error("{0}")]
 pub struct Lost(pub(crate) Explanation);
 
+/// The condition of a change does not hold.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct Conflict {
+    reason: String,
+    /// The current version. None if the topic has no value.
+    pub version: Option<Version>,
+}
+
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
@@ -61,6 +70,20 @@ pub struct Refused {
 impl Misconfigured {
     pub(crate) fn new(reason: impl Into<Explanation>) -> Self {
         Self(reason.into())
+    }
+}
+
+impl Conflict {
+    pub(crate) fn new(topic: &str, version: Option<Version>) -> Self {
+        let found = match version {
+            Some(version) => format!("its value has the version {version}"),
+            None => "it has no value".into(),
+        };
+
+        let reason = format!(
+            "the condition does not hold, so the topic \"{topic}\" is unchanged: {found}; read it again before you retry"
+        );
+        Self { reason, version }
     }
 }
 
@@ -114,6 +137,17 @@ impl Explanation {
             status.metadata_mut().insert_bin(FOR_PROGRAM, text);
         }
         status
+    }
+
+    /// Appends a remedy, if there is one.
+    pub(crate) fn with_remedy(self, remedy: Option<Self>) -> Self {
+        let Some(remedy) = remedy else { return self };
+
+        Self {
+            for_command: format!("{self}; {remedy}"),
+            for_program: format!("{}; {}", self.for_program, remedy.for_program),
+            ..self
+        }
     }
 
     /// Appends words that make sense only for a command.

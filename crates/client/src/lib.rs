@@ -44,6 +44,7 @@ pub use client::{
     members::{Member, MemberState, Role},
     read::{Delivery, Message, Value},
     stream::{DeliveriesBuilder, Event, Stream, SubscribeBuilder},
+    version::Version,
     write::{Audience, PublishBuilder, Published, SendBuilder, Sent},
 };
 

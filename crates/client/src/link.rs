@@ -4,16 +4,17 @@ pub use crate::{
     explanation::Postponed,
     retry::{Policy, Retry},
     target::{Patience, RESTART_MAX, Target},
-    under_lock::{FENCE, runs_under_lock},
+    under_lock::{FENCE, GRANTS, grants_with, runs_under_lock},
 };
 
 use crate::{
     api::{Failure, v1},
+    calls::TimedOut,
     connection::{Agent, NoAgent, is_unreachable},
     connector::Connector,
     explanation::{Explanation, MAY_TAKE_EFFECT},
     retry::{Attempt, Outage, Verdict},
-    under_lock::{Expired, UnderLock},
+    under_lock::Expired,
 };
 use std::{fmt, future::pending, mem, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -27,8 +28,6 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A connection that is replaced when it fails.
 pub struct Link {
     pub agent: Agent,
-    /// Set if the caller holds a lock, which then carries the values that it reads and changes.
-    pub(crate) under_lock: Option<UnderLock>,
     connector: Connector,
     patience: Patience,
     /// Whether the agent has ever answered, so that even a brief patience waits for it.
@@ -109,7 +108,6 @@ impl Link {
         let notify = Box::new(notify);
         Self {
             agent,
-            under_lock: UnderLock::inherited(),
             connector: connector.into(),
             patience,
             has_answered: true,
@@ -133,6 +131,20 @@ impl Link {
         work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
     ) -> anyhow::Result<T> {
         self.repeat_with(policy, &mut (), async move |(), link| work(link).await).await
+    }
+
+    /// Like [`Self::repeat`], for a call that waits for the members. Its time limit has the same effect during an
+    /// attempt and between two attempts.
+    pub(crate) async fn repeat_for_members<T>(
+        &mut self,
+        work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
+    ) -> anyhow::Result<T> {
+        match self.repeat(Policy::Slow, work).await {
+            Err(error) if error.is::<Postponed>() && !self.patience.has_time() => {
+                Err(TimedOut("no answer within the time limit".into()).into())
+            }
+            ended => ended,
+        }
     }
 
     /// Like [`Self::repeat`], for work that keeps a state between its attempts.
@@ -272,15 +284,9 @@ impl Link {
     pub fn check_write<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| match Failure::of(&status) {
             Failure::RefusedForNow => Postponed((&status).into()).into(),
-            Failure::Refused(Code::Aborted) => Expired.into(),
+            Failure::Refused(Code::Aborted) => Expired((&status).into()).into(),
             _ => Retry::Never.mark(self.agent.explain(&status)),
         })
-    }
-
-    /// Returns the deadline for the next attempt of a change, or 0 if it has none.
-    pub(crate) async fn lock_deadline_ns(&mut self) -> anyhow::Result<u64> {
-        let Some(under_lock) = &mut self.under_lock else { return Ok(0) };
-        Ok(under_lock.deadline_ns(&self.agent).await?.unwrap_or_default())
     }
 
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.

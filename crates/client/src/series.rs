@@ -1,6 +1,7 @@
 //! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/message-rules.md`).
 
 use crate::api::{Failure, random_id, v1};
+use roundelay::host::clock::wall_ms;
 use tonic::{Code, Status};
 
 /// The messages that a client sends one after the other.
@@ -16,6 +17,8 @@ pub struct Series {
     next: u64,
     /// Describes the attempt that is under way or in doubt. None if no agent could recognize its messages.
     attempt: Option<v1::Repetition>,
+    /// When that attempt began, in milliseconds since 1970.
+    pub(crate) began_ms: u64,
 }
 
 impl Series {
@@ -23,7 +26,15 @@ impl Series {
     pub fn new(name: Option<String>, is_ordered: bool) -> Self {
         let is_named = name.is_some();
         let name = name.unwrap_or_else(|| format!("{:016x}", random_id()));
-        Self { name, is_named, is_ordered, may_have_expired: false, next: 1, attempt: None }
+        Self {
+            name,
+            is_named,
+            is_ordered,
+            may_have_expired: false,
+            next: 1,
+            attempt: None,
+            began_ms: 0,
+        }
     }
 
     /// Notes the status of the agent before an attempt.
@@ -32,6 +43,7 @@ impl Series {
             let keeps_ids = !self.is_ordered || status.features.is_some_and(|it| it.send_ids);
             let attempt = v1::Repetition { count: 0, group: status.group, after: status.position };
             self.attempt = keeps_ids.then_some(attempt);
+            self.began_ms = wall_ms();
         }
     }
 
@@ -59,6 +71,11 @@ impl Series {
         self.attempt.map_or(0, |attempt| attempt.count)
     }
 
+    /// Whether any message has got its answer.
+    pub(crate) fn has_answers(&self) -> bool {
+        self.next > 1
+    }
+
     /// Whether an earlier process has sent the message at this index among those without an answer. The agent sets
     /// `is_marked` for any repetition, also after an interrupted attempt.
     pub fn was_sent_before(&self, index: u32, number: u64, is_marked: bool) -> bool {
@@ -79,8 +96,10 @@ impl Series {
     /// Notes that a call has failed with this many messages under way. Returns true if their outcome is unknown, and
     /// another attempt can settle it.
     pub fn on_failure(&mut self, status: &Status, under_way: u64) -> bool {
-        let is_interrupted =
-            matches!(Failure::of(status), Failure::Disconnected | Failure::Unknown(Code::Unknown));
+        let is_interrupted = matches!(
+            Failure::of(status),
+            Failure::Disconnected | Failure::Unknown(Code::Unknown | Code::Unavailable)
+        );
 
         let Some(attempt) = self.attempt.as_mut().filter(|_| is_interrupted) else { return false };
         attempt.count = attempt.count.max(under_way);
@@ -126,6 +145,7 @@ mod tests {
         };
 
         assert!(may_repeat(false, false, unknown("stopped")));
+        assert!(may_repeat(false, false, with_outcome(Code::Unavailable, "no majority", UNKNOWN)));
         assert!(!may_repeat(false, true, unknown("stopped")));
         assert!(!may_repeat(true, true, unavailable("leaving")));
         assert!(!may_repeat(true, true, with_outcome(Code::OutOfRange, "too late", UNKNOWN)));

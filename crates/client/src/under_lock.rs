@@ -1,17 +1,12 @@
-//! Applies the locks of a caller to the values that it reads and changes (K12, K13).
+//! Names the grants under which a change of a value begins, so that the agent can refuse it after their end (K12).
 
-use crate::{
-    api::{Failure, v1},
-    boot,
-    connection::Agent,
-    explanation::Postponed,
-};
+use crate::{api::v1, boot, explanation::Explanation};
 use std::{
     collections::BTreeMap,
     env,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
+        Arc,
+        atomic::{AtomicBool, Ordering},
     },
 };
 
@@ -19,90 +14,63 @@ use std::{
 pub const LOCK: &str = "ROUNDELAY_LOCK";
 /// The environment variable with the fencing token of that lock.
 pub const FENCE: &str = "ROUNDELAY_FENCE";
+/// The environment variable with the grants of all enclosing commands, one per line, outermost first.
+pub const GRANTS: &str = "ROUNDELAY_GRANTS";
 
-pub(crate) const CONFIRMED_LATE: &str = "the outcome is unknown: the lock has expired before the change was confirmed, so \
-                                         the next holder may have missed it";
-
-/// A client remembers this many exchanges, and then begins again.
-const EXCHANGES_MAX: usize = 10_000;
-
-/// The locks under which one call has begun.
+/// The grants under which one change has begun.
 #[derive(Debug)]
 pub(crate) struct UnderLock {
-    began_ns: u64,
-    /// The deadlines of the locks that the calling task holds.
-    own: Vec<SharedDeadline>,
-    /// The lock of the enclosing command, and its last known deadline.
-    inherited: Option<v1::DeadlineRequest>,
-    inherited_deadline_ns: u64,
-    pub(crate) exchanges: Arc<Exchanges>,
+    pub(crate) began_ns: u64,
+    grants: Vec<Arc<Grant>>,
 }
 
-/// The deadline of a lock in nanoseconds of the boot clock. Renewals move it.
-pub(crate) type SharedDeadline = Arc<AtomicU64>;
+/// A grant of this process or of an enclosing command.
+#[derive(Debug)]
+pub(crate) struct Grant {
+    pub(crate) id: v1::Grant,
+    is_released: AtomicBool,
+}
 
-/// For each topic or pattern, the run of the agent that has made an exchange for it.
-#[derive(Debug, Default)]
-pub(crate) struct Exchanges(Mutex<BTreeMap<(String, bool), u64>>);
-
-/// The agent has refused a change, because its deadline had passed.
+/// The agent has refused a change, because one of its grants had ended.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "the lock has expired while the change was waiting; take the lock again, and read the value first"
-)]
-pub(crate) struct Expired;
+#[error(transparent)]
+pub(crate) struct Expired(pub(crate) Explanation);
 
 impl UnderLock {
-    /// Describes the lock of the enclosing command, if there is one.
-    pub(crate) fn inherited() -> Option<Self> {
-        runs_under_lock().then(|| Self::new(Vec::new(), Arc::default()))
-    }
-
-    /// Describes that lock and those of a client, for a call that begins now.
-    pub(crate) fn new(own: Vec<SharedDeadline>, exchanges: Arc<Exchanges>) -> Self {
+    /// Describes a change that begins now, under the inherited grants and these ones, which are sorted by age.
+    pub(crate) fn begin(own: impl IntoIterator<Item = Arc<Grant>>) -> Self {
         let began_ns = boot::nanos(boot::now());
+        let inherited = inherited().into_iter().map(Grant::new);
 
-        // An inherited lock may be shared or lost. After a pause, an own one may have expired unnoticed.
-        let has_expired = own.iter().any(|deadline| deadline.load(Ordering::Relaxed) <= began_ns);
-        let exchanges = if runs_under_lock() || has_expired { Arc::default() } else { exchanges };
-
-        Self { began_ns, own, inherited: inherited_lock(), inherited_deadline_ns: 0, exchanges }
+        // A new grant of a lock replaces a lost one.
+        let by_lock = |grant: Arc<Grant>| ((grant.id.agent, grant.id.lock.clone()), grant);
+        let newest: BTreeMap<_, _> = inherited.chain(own).map(by_lock).collect();
+        Self { began_ns, grants: newest.into_values().collect() }
     }
 
-    /// Returns when the first of the locks expires, as far as that is known by now.
-    pub(crate) async fn deadline_ns(&mut self, agent: &Agent) -> anyhow::Result<Option<u64>> {
-        if let Some(request) = self.inherited.clone() {
-            let reported = ask_deadline(agent, request).await?;
-            self.inherited_deadline_ns = self.inherited_deadline_ns.max(reported);
-        }
+    pub(crate) fn grants(&self) -> Vec<v1::Grant> {
+        self.grants.iter().map(|grant| grant.id.clone()).collect()
+    }
 
-        // A call that begins after the end of a lock is not under that lock.
-        let own = self.own.iter().map(|deadline| deadline.load(Ordering::Relaxed));
-        Ok(own.chain([self.inherited_deadline_ns]).filter(|end| *end >= self.began_ns).min())
+    /// Leaves out the guards that the program has released in order. Returns whether there were any.
+    ///
+    /// The client cannot tell which future a guard belongs to. But a change that still has a caller after the release
+    /// was not part of the work under that guard, and must not fail.
+    pub(crate) fn forget_released(&mut self) -> bool {
+        let before = self.grants.len();
+        self.grants.retain(|grant| !grant.is_released.load(Ordering::Acquire));
+        self.grants.len() < before
     }
 }
 
-impl Exchanges {
-    /// Returns the run that has made an exchange for a topic or pattern, or 0.
-    pub(crate) fn made_by(&self, topic: &str, is_pattern: bool) -> u64 {
-        self.table().get(&(topic.into(), is_pattern)).copied().unwrap_or_default()
+impl Grant {
+    pub(crate) fn new(id: v1::Grant) -> Arc<Self> {
+        Arc::new(Self { id, is_released: AtomicBool::new(false) })
     }
 
-    /// Notes the `exchanged_by` of an answer.
-    pub(crate) fn note(&self, topic: &str, is_pattern: bool, exchanged_by: u64) {
-        if exchanged_by == 0 {
-            return;
-        }
-
-        let mut table = self.table();
-        if table.len() >= EXCHANGES_MAX {
-            table.clear();
-        }
-        table.insert((topic.into(), is_pattern), exchanged_by);
-    }
-
-    fn table(&self) -> MutexGuard<'_, BTreeMap<(String, bool), u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Notes an orderly release, before the agent learns of it.
+    pub(crate) fn note_release(&self) {
+        self.is_released.store(true, Ordering::Release);
     }
 }
 
@@ -111,22 +79,21 @@ pub fn runs_under_lock() -> bool {
     env::var_os(LOCK).is_some_and(|lock| !lock.is_empty())
 }
 
-fn inherited_lock() -> Option<v1::DeadlineRequest> {
-    let fence = env::var(FENCE).ok()?.parse().ok()?;
-    Some(v1::DeadlineRequest { lock: env::var(LOCK).ok()?, fence })
+/// Returns the value of [`GRANTS`] for a command that this process runs under a further grant.
+pub fn grants_with(grant: v1::Grant) -> String {
+    let line = |v1::Grant { agent, lock, fence }| format!("{agent:016x} {fence} {lock}\n");
+    inherited().into_iter().chain([grant]).map(line).collect()
 }
 
-/// Returns the deadline of a lock, or 0 if the agent does not know the lock.
-async fn ask_deadline(agent: &Agent, request: v1::DeadlineRequest) -> anyhow::Result<u64> {
-    let status = match agent.promptly(agent.calls.clone().deadline(request)).await? {
-        Ok(answer) => return Ok(answer.get_ref().deadline_ns),
-        Err(status) => status,
-    };
+fn inherited() -> Vec<v1::Grant> {
+    let lines = env::var(GRANTS).ok().filter(|_| runs_under_lock());
+    lines.unwrap_or_default().lines().filter_map(parse).collect()
+}
 
-    match Failure::of(&status) {
-        Failure::Refused(_) => Ok(0),
-        Failure::Unsupported => Err(agent.explain(&status)),
-        Failure::RefusedForNow | Failure::Unknown(_) => Err(Postponed((&status).into()).into()),
-        Failure::Disconnected => Err(agent.stopped().into()),
-    }
+fn parse(line: &str) -> Option<v1::Grant> {
+    let (agent, rest) = line.split_once(' ')?;
+    let (fence, lock) = rest.split_once(' ')?;
+
+    let agent = u64::from_str_radix(agent, 16).ok()?;
+    Some(v1::Grant { agent, lock: lock.into(), fence: fence.parse().ok()? })
 }

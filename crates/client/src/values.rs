@@ -1,4 +1,4 @@
-//! Reads values, and finds out whether they are current.
+//! Reads the current values, or those of the local agent with the reason why they may be old.
 
 use crate::{
     api::{
@@ -7,22 +7,25 @@ use crate::{
     },
     calls::{self, POLL},
     doubt::{doubt_in, expect_restart, settle},
-    link::{Link, Policy},
-    under_lock::Exchanges,
+    explanation::Explanation,
+    link::{Link, Policy, Postponed},
+    waits::Awaited,
 };
-use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 /// Some values, and the reason why they may be out of date.
 pub type Found = (Vec<v1::Value>, Option<Reason>);
 
-/// Reads values. Fails if the agent has none, but cannot know that its group has none.
+/// Reads values. A local read fails if the agent has none, but cannot know that its group has none.
 pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
-    let policy = if link.under_lock.is_some() { Policy::Slow } else { Policy::Prompt };
-    link.repeat(policy, async |link| attempt(link, request).await).await
+    if request.local {
+        link.repeat(Policy::Prompt, async |link| read_local(link, request).await).await
+    } else {
+        link.repeat_for_members(async |link| read_pages(link, request).await).await
+    }
 }
 
-async fn attempt(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+async fn read_local(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
     let (mut values, mut doubt) = read_pages(link, request).await?;
     if values.is_empty() && doubt.is_some() {
         settle(link, link.patience()).await?;
@@ -60,7 +63,7 @@ async fn first_page(
     // The rest of the time is for the answer, or for the reason why there is none.
     let running_until = link.patience().deadline().map(|limit| now + (limit - now) * 3 / 4);
 
-    let mut page = ask_first(link, request).await?;
+    let mut page = ask(link, request.clone()).await?;
     loop {
         let is_running = page.catch_up() == CatchUp::Running
             || page.doubt.is_some_and(|it| it.wait_ms.is_some());
@@ -73,42 +76,44 @@ async fn first_page(
         }
 
         sleep(POLL / 4).await;
-        page = ask_first(link, request).await.map_err(expect_restart)?;
-    }
-}
-
-async fn ask_first(
-    link: &mut Link,
-    request: &v1::ValuesRequest,
-) -> anyhow::Result<v1::ValuesResponse> {
-    match link.under_lock.as_ref().map(|it| Arc::clone(&it.exchanges)) {
-        Some(exchanges) => ask_under_lock(link, request, &exchanges).await,
-        None => ask(link, request.clone()).await,
+        page = ask(link, request.clone()).await.map_err(expect_restart)?;
     }
 }
 
 async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::ValuesResponse> {
+    if !request.local {
+        return ask_members(link, request).await;
+    }
+
     let mut calls = link.agent.calls.clone();
     let answer = link.agent.promptly(calls.values(request)).await?;
     Ok(link.check(answer)?.into_inner())
 }
 
-async fn ask_under_lock(
+async fn ask_members(
     link: &mut Link,
-    request: &v1::ValuesRequest,
-    exchanges: &Exchanges,
+    request: v1::ValuesRequest,
 ) -> anyhow::Result<v1::ValuesResponse> {
-    let mut calls = link.agent.calls.clone();
-    let exchanged_by = exchanges.made_by(&request.topic, request.is_pattern);
-    let call = calls.values(request.clone());
+    let agent = link.agent.clone();
+    let mut calls = agent.calls.clone();
 
-    // The holder waits for the members, and for a restart of its agent, as long as it would for a change.
-    let answer = calls::long_call(&link.agent, call).await?;
-    let page = match answer {
-        Err(status) if Failure::of(&status).is_temporary() => return Err(link.postpone(&status)),
-        answer => link.check(answer)?.into_inner(),
+    // The members may take seconds, so only a second question shows that the agent itself is frozen.
+    let check_agent = async {
+        sleep(POLL).await;
+        Box::pin(link.local_status()).await
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = calls::long_call(&agent, calls.values(request)) => answer?,
+        Err(error) = check_agent => return Err(error),
     };
 
-    exchanges.note(&request.topic, request.is_pattern, exchanged_by);
-    Ok(page)
+    match answer {
+        Err(status) if Failure::of(&status) == Failure::RefusedForNow => {
+            let reason = Explanation::from(&status).with_remedy(Awaited::Current.local_way());
+            Err(Postponed(reason).into())
+        }
+        Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
+        answer => Ok(link.check(answer)?.into_inner()),
+    }
 }

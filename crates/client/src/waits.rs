@@ -12,9 +12,10 @@ use crate::{
     connection::Agent,
     connector::Connector,
     doubt::doubt_of,
-    explanation::MAY_TAKE_EFFECT,
+    explanation::{Explanation, MAY_TAKE_EFFECT},
     link::Patience,
     text::first_names,
+    under_lock::runs_under_lock,
 };
 use std::{
     convert::Infallible,
@@ -52,11 +53,13 @@ const SLOW_MEMBER: &str =
 pub enum Awaited {
     /// The answer to a question.
     Answer,
-    /// The values of all members, for a read under a lock.
-    Exchange,
+    /// The members, which confirm that values are current.
+    Current,
+    /// The members, which confirm a change of a value that could also be a local one.
+    Confirmation,
     /// A change of the agent, its group, a lock or a job.
     Change,
-    /// The members, which order a message, or store a value under a lock.
+    /// The members, which order a message, or check the condition of a change.
     Members,
     /// Room in the agent for a published message.
     Room,
@@ -77,16 +80,33 @@ pub struct Wait {
 
 impl Awaited {
     /// Describes a read of values.
-    pub fn values(is_under_lock: bool) -> Self {
-        if is_under_lock { Self::Exchange } else { Self::Answer }
+    pub fn values(is_local: bool) -> Self {
+        if is_local { Self::Answer } else { Self::Current }
+    }
+
+    /// Names the call that does without the members. The holder of a lock relies on current values, and gets no such advice.
+    pub(crate) fn local_way(self) -> Option<Explanation> {
+        let effect = match self {
+            _ if runs_under_lock() => return None,
+            Self::Current => "reads the copy on this machine, which may be old",
+            Self::Confirmation => "changes the value on this machine first, where it can be lost",
+            _ => return None,
+        };
+
+        let option = Explanation::either("--local", "`Client::local`");
+        Some(option.map(|option| format!("{option} needs no majority, and {effect}")))
     }
 
     fn is_read(self) -> bool {
-        matches!(self, Self::Answer | Self::Exchange)
+        matches!(self, Self::Answer | Self::Current)
     }
 
     fn needs_all_members(self) -> bool {
-        matches!(self, Self::Exchange | Self::Change | Self::Members)
+        matches!(self, Self::Change) || self.is_for_members()
+    }
+
+    fn is_for_members(self) -> bool {
+        matches!(self, Self::Current | Self::Confirmation | Self::Members)
     }
 }
 
@@ -205,9 +225,11 @@ impl Wait {
         is_long: bool,
     ) -> Option<String> {
         let (fault, delay) = match self.awaited {
-            Awaited::Answer | Awaited::Change | Awaited::Exchange | Awaited::Members => {
-                self.cause_in_group(agent, status).await
-            }
+            Awaited::Answer
+            | Awaited::Change
+            | Awaited::Current
+            | Awaited::Confirmation
+            | Awaited::Members => self.cause_in_group(agent, status).await,
             Awaited::Room if status.provisional => (None, Some(SEARCHING.into())),
             Awaited::Room => (solitude(agent).await, Some(publishing_delay(&status).into())),
             Awaited::Value => (None, Some(UNSAVED.into())),
@@ -233,8 +255,15 @@ impl Wait {
             names.extend(status.awaited_members.iter().map(String::as_str));
         }
 
-        let is_for_members = matches!(self.awaited, Awaited::Exchange | Awaited::Members);
-        (obstacle(&status), no_answer(&names).or(is_for_members.then(|| SLOW_MEMBER.into())))
+        let slow = self.awaited.is_for_members().then(|| SLOW_MEMBER.into());
+        (obstacle(&status).map(|it| self.with_local_way(it)), no_answer(&names).or(slow))
+    }
+
+    fn with_local_way(&self, obstacle: String) -> String {
+        let text = Explanation::from(obstacle).with_remedy(self.awaited.local_way());
+
+        // Only programs share connections.
+        if self.connector.is_shared() { text.for_program } else { text.to_string() }
     }
 }
 

@@ -5,15 +5,20 @@
 mod backlog;
 mod pipe;
 
+pub use crate::explanation::Conflict;
+
 use crate::{
-    api::{Failure, Reply, v1},
-    boot,
+    Version,
+    api::{
+        Failure, Reply, conflict_in,
+        v1::{self, retain_request::Condition},
+    },
     calls::{TimedOut, long_call},
     connection::{Agent, NoAgent, is_unsent},
     explanation::Explanation,
-    link::{ANSWER_MARGIN, Link, Patience, Policy, Retry},
+    link::{ANSWER_MARGIN, Link, Patience, Policy, Postponed, Retry},
     series::Series,
-    under_lock::{CONFIRMED_LATE, Expired},
+    under_lock::{Expired, UnderLock},
     waits::Awaited,
 };
 use backlog::Backlog;
@@ -31,6 +36,9 @@ use std::{
 use tokio::time::Instant;
 use tonic::Status;
 
+const LATE_CONFLICT: &str = "the condition no longer holds, perhaps because an earlier attempt has taken effect; read \
+                             the value";
+
 /// The destination of a message.
 #[derive(Clone, Debug)]
 pub enum Channel {
@@ -39,6 +47,7 @@ pub enum Channel {
     Topic {
         topic: Topic,
         retention: Retention,
+        mode: Mode,
         audience: Option<u64>,
     },
 }
@@ -49,6 +58,17 @@ pub enum Retention {
     None,
     Retain,
     Remove,
+}
+
+/// How a change of a value takes effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// A majority saves it.
+    Confirmed,
+    /// A majority saves it if the value has this version. None stands for a topic without a value.
+    Conditional(Option<Version>),
+    /// The local agent saves it, and gossip spreads it.
+    Local,
 }
 
 /// The answer for one message.
@@ -63,8 +83,8 @@ pub struct Receipt {
     /// Whether it is a removal that has found no value.
     pub had_no_value: bool,
     pub reach: Option<v1::Reach>,
-    /// For a change under a lock, the run of the agent that has brought it to all members.
-    pub exchanged_by: u64,
+    /// The version of a confirmed value.
+    pub version: Option<Version>,
 }
 
 /// Follows the progress of a writer.
@@ -86,6 +106,7 @@ impl Listener for () {}
 pub struct Writer {
     channel: Channel,
     series: Mutex<Series>,
+    under_lock: Mutex<UnderLock>,
     backlog: Backlog,
     /// Whether a message with a call of its own has left, and was not refused.
     has_open_call: AtomicBool,
@@ -104,13 +125,14 @@ impl Channel {
     }
 
     /// Returns what the answer to a message depends on.
-    pub fn awaited(&self, is_under_lock: bool) -> Awaited {
+    pub fn awaited(&self) -> Awaited {
         match self {
             Self::Order => Awaited::Members,
             Self::Topic { audience: Some(nodes), .. } => Awaited::Audience(*nodes),
             Self::Topic { retention: Retention::None, .. } => Awaited::Room,
-            Self::Topic { .. } if is_under_lock => Awaited::Members,
-            Self::Topic { .. } => Awaited::Value,
+            Self::Topic { mode: Mode::Confirmed, .. } => Awaited::Confirmation,
+            Self::Topic { mode: Mode::Conditional(_), .. } => Awaited::Members,
+            Self::Topic { mode: Mode::Local, .. } => Awaited::Value,
         }
     }
 
@@ -125,12 +147,36 @@ impl Channel {
     fn changes_value(&self) -> bool {
         matches!(self, Self::Topic { retention: Retention::Retain | Retention::Remove, .. })
     }
+
+    fn needs_confirmation(&self) -> bool {
+        self.changes_value() && !matches!(self, Self::Topic { mode: Mode::Local, .. })
+    }
+}
+
+impl Mode {
+    fn condition(self) -> Option<Condition> {
+        match self {
+            Self::Conditional(Some(version)) => Some(Condition::IfVersion(version.to_bytes())),
+            Self::Conditional(None) => Some(Condition::IfAbsent(true)),
+            Self::Confirmed | Self::Local => None,
+        }
+    }
 }
 
 impl Writer {
+    /// Begins a write under the locks of the enclosing commands. Call this before the wait for any input.
     pub fn new(channel: Channel, id: Option<String>) -> Self {
-        let series = Mutex::new(Series::new(id, matches!(channel, Channel::Order)));
-        Self { channel, series, backlog: Backlog::default(), has_open_call: AtomicBool::new(false) }
+        Self::under(UnderLock::begin([]), channel, id)
+    }
+
+    pub(crate) fn under(under_lock: UnderLock, channel: Channel, id: Option<String>) -> Self {
+        Self {
+            series: Mutex::new(Series::new(id, matches!(channel, Channel::Order))),
+            channel,
+            under_lock: Mutex::new(under_lock),
+            backlog: Backlog::default(),
+            has_open_call: AtomicBool::new(false),
+        }
     }
 
     /// Whether a message may take effect despite an error. The answered lines of a pipe count only if they may be lost.
@@ -142,7 +188,15 @@ impl Writer {
 
     /// The last attempt may have been refused, although an earlier one has taken effect.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
-        if self.series().in_doubt() > 0 { error.context("the outcome is unknown") } else { error }
+        let lacks_answer =
+            self.channel.changes_value() && self.may_have_sent() && !self.series().has_answers();
+        if !lacks_answer && self.series().in_doubt() == 0 {
+            return error;
+        }
+
+        // The caller would conclude from a conflict that nothing has changed.
+        let error = if error.is::<Conflict>() { anyhow::anyhow!(LATE_CONFLICT) } else { error };
+        error.context("the outcome is unknown")
     }
 
     pub async fn send_one(
@@ -151,14 +205,20 @@ impl Writer {
         listener: &impl Listener,
         payload: Bytes,
     ) -> anyhow::Result<Receipt> {
-        let is_under_lock = self.channel.changes_value() && link.under_lock.is_some();
-        let policy = if is_under_lock { Policy::Slow } else { Policy::Open };
-
-        link.repeat(policy, async |link| {
+        let attempt = async |link: &mut Link| {
             self.prepare(link).await?;
             self.attempt(link, listener, payload.clone()).await
-        })
-        .await
+        };
+
+        if self.channel.needs_confirmation() {
+            link.repeat_for_members(attempt).await
+        } else {
+            link.repeat(Policy::Open, attempt).await
+        }
+    }
+
+    fn under_lock(&self) -> MutexGuard<'_, UnderLock> {
+        self.under_lock.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn series(&self) -> MutexGuard<'_, Series> {
@@ -177,8 +237,20 @@ impl Writer {
     fn check<T>(&self, link: &Link, answer: Result<T, Status>, count: u64) -> anyhow::Result<T> {
         match answer {
             Err(status) if self.series().on_failure(&status, count) => Err(link.postpone(&status)),
+            Err(status) if let Some(conflict) = self.conflict(&status) => Err(conflict.into()),
+            Err(status) if Failure::of(&status) == Failure::RefusedForNow => {
+                let local_way = self.channel.awaited().local_way();
+                Err(Postponed(Explanation::from(&status).with_remedy(local_way)).into())
+            }
             answer => link.check_write(answer),
         }
+    }
+
+    fn conflict(&self, status: &Status) -> Option<Conflict> {
+        let Channel::Topic { topic, .. } = &self.channel else { return None };
+
+        let version = conflict_in(status)?.and_then(|bytes| Version::from_bytes(&bytes));
+        Some(Conflict::new(topic.as_str(), version))
     }
 
     /// Sends one message with a call of its own.
@@ -188,7 +260,12 @@ impl Writer {
         listener: &impl Listener,
         payload: Bytes,
     ) -> anyhow::Result<Receipt> {
-        let mut receipt = self.call_in_time(link, listener, &payload).await?;
+        let mut receipt = loop {
+            match self.call(link, listener, payload.clone()).await {
+                Err(error) if error.is::<Expired>() && self.under_lock().forget_released() => {}
+                answered => break answered?,
+            }
+        };
         self.finish(std::slice::from_mut(&mut receipt), listener).await;
 
         let reason = "too few agents confirmed the message in time; it keeps spreading";
@@ -196,46 +273,16 @@ impl Writer {
         Ok(receipt)
     }
 
-    /// Repeats a change that has missed its deadline for as long as renewals of its lock move that (K12).
-    async fn call_in_time(
-        &self,
-        link: &mut Link,
-        listener: &impl Listener,
-        payload: &Bytes,
-    ) -> anyhow::Result<Receipt> {
-        if !self.channel.changes_value() {
-            return self.call(link, listener, payload.clone(), 0).await;
-        }
-
-        let mut missed = None;
-        loop {
-            let deadline_ns = link.lock_deadline_ns().await?;
-            anyhow::ensure!(missed.is_none_or(|missed| missed < deadline_ns), Expired);
-
-            match self.call(link, listener, payload.clone(), deadline_ns).await {
-                Err(error) if error.is::<Expired>() => missed = Some(deadline_ns),
-                // The next holder may have read the value before the members had this change.
-                Ok(receipt)
-                    if receipt.exchanged_by != 0 && has_expired(link, deadline_ns).await =>
-                {
-                    anyhow::bail!(CONFIRMED_LATE)
-                }
-                answered => return answered,
-            }
-        }
-    }
-
     async fn call(
         &self,
         link: &mut Link,
         listener: &impl Listener,
         payload: Bytes,
-        deadline_ns: u64,
     ) -> anyhow::Result<Receipt> {
         let mut calls = link.agent.calls.clone();
         let id = Some(self.series().id());
 
-        let Channel::Topic { topic, retention, audience } = &self.channel else {
+        let Channel::Topic { topic, retention, mode, audience } = &self.channel else {
             let request = v1::SendRequest { payload, id, ..<_>::default() };
             let v1::SendResponse { position, is_repetition } =
                 self.write(link, listener, calls.send(request)).await?;
@@ -250,33 +297,40 @@ impl Writer {
         let published = if *retention == Retention::None {
             self.write(link, listener, calls.publish(message)).await?
         } else {
-            let remove = *retention == Retention::Remove;
-            let under_lock = link.under_lock.is_some();
-            let request = v1::RetainRequest {
-                message: Some(message),
-                remove,
-                under_lock,
-                deadline_ns,
-                ..<_>::default()
-            };
+            let request = self.change(message, *retention, *mode);
             self.write(link, listener, calls.retain(request)).await?
         };
-        if let Some(under_lock) = &link.under_lock {
-            under_lock.exchanges.note(topic.as_str(), false, 0);
-        }
 
-        let v1::PublishResponse {
-            sequence, reach, is_repetition, keeps_value, had_no_value, ..
-        } = published;
-        let exchanged_by = 0;
         Ok(Receipt {
-            number: sequence,
-            is_repetition,
-            keeps_value,
-            had_no_value,
-            reach,
-            exchanged_by,
+            number: published.sequence,
+            is_repetition: published.is_repetition,
+            keeps_value: published.keeps_value,
+            had_no_value: published.had_no_value,
+            reach: published.reach,
+            version: Version::from_bytes(&published.version),
         })
+    }
+
+    fn change(
+        &self,
+        message: v1::PublishRequest,
+        retention: Retention,
+        mode: Mode,
+    ) -> v1::RetainRequest {
+        let under_lock = self.under_lock();
+        let grants = under_lock.grants();
+
+        v1::RetainRequest {
+            message: Some(message),
+            remove: retention == Retention::Remove,
+            local: mode == Mode::Local,
+            condition: mode.condition(),
+            under_lock: !grants.is_empty(),
+            grants,
+            began_ns: under_lock.began_ns,
+            began_ms: self.series().began_ms,
+            deadline_ns: 0,
+        }
     }
 
     /// Passes on the answers for the next messages.
@@ -311,13 +365,6 @@ impl Writer {
 
         Ok(self.check(link, answer, 1)?.into_inner())
     }
-}
-
-/// Whether the deadline of an attempt has passed, and no renewal has moved it far enough.
-async fn has_expired(link: &mut Link, deadline_ns: u64) -> bool {
-    let now_ns = boot::nanos(boot::now());
-    (1..=now_ns).contains(&deadline_ns)
-        && link.lock_deadline_ns().await.unwrap_or(deadline_ns) <= now_ns
 }
 
 /// Waits for the answer to a message. Fails if the agent stays frozen.

@@ -1,10 +1,11 @@
 //! The error of all calls.
 
 use crate::{
+    Version,
     api::v1::Reason,
     calls::TimedOut,
     connection::{Misconfigured, NoAgent, Unsupported},
-    explanation::{Explanation, Lost},
+    explanation::{Conflict, Explanation, Lost},
     link::Postponed,
     locking::Refused,
     under_lock::Expired,
@@ -25,6 +26,7 @@ use std::{
 pub struct Error {
     kind: ErrorKind,
     text: String,
+    version: Option<Box<Version>>,
     source: Option<Arc<dyn StdError + Send + Sync>>,
 }
 
@@ -42,10 +44,13 @@ pub enum ErrorKind {
     Busy,
     /// The lock is lost, so another client may hold it.
     Lost,
-    /// A message, the result of a job, or a change of a lock may take effect. After any other kind, a message was not sent.
+    /// A message, the result of a job, or a change of a value or a lock may take effect. After any other kind, a message
+    /// was not sent, and a value is unchanged.
     UnknownOutcome,
     /// Any other failure, such as a full disk or a limit of the group.
     Other,
+    /// The condition of a change does not hold. [`Error::version`] returns the current version.
+    Conflict,
 }
 
 impl Error {
@@ -54,8 +59,13 @@ impl Error {
         self.kind
     }
 
+    /// Returns the current version of the value after a [`Conflict`](ErrorKind::Conflict), unless the topic has no value.
+    pub fn version(&self) -> Option<Version> {
+        self.version.as_deref().copied()
+    }
+
     pub(super) fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), source: None }
+        Self { kind, text: text.into(), version: None, source: None }
     }
 
     pub(super) fn invalid(text: impl Into<String>) -> Self {
@@ -69,6 +79,7 @@ impl Error {
         let kind = match error.downcast_ref::<Refused>() {
             Some(refused) if refused.is_busy => ErrorKind::Busy,
             _ if error.is::<Lost>() || error.is::<Expired>() => ErrorKind::Lost,
+            _ if error.is::<Conflict>() => ErrorKind::Conflict,
             _ if let Some(kind) = kind => kind,
             _ if error.is::<Misconfigured>() || error.is::<Unsupported>() => ErrorKind::Invalid,
             _ if error.is::<NoAgent>() || error.is::<Postponed>() || error.is::<Reason>() => {
@@ -78,8 +89,9 @@ impl Error {
             _ => ErrorKind::Other,
         };
 
+        let version = error.downcast_ref::<Conflict>().and_then(|it| it.version).map(Box::new);
         let source = cause.or_else(|| Some(Arc::new(error.downcast::<std::io::Error>().ok()?)));
-        Self { kind, text, source }
+        Self { kind, text, version, source }
     }
 
     pub(super) fn with_kind(self, kind: ErrorKind) -> Self {

@@ -79,10 +79,7 @@ impl AcquireBuilder {
     }
 
     async fn acquire(self) -> anyhow::Result<Hold> {
-        let guards = self.lock.client.guards.clone();
         let (_, hold) = self.lock.request(true)?.until_detached().await?;
-
-        guards.note_grant();
         Ok(to_hold(hold))
     }
 }

@@ -5,12 +5,13 @@ use crate::{
     Client, Error, ErrorKind, Run,
     api::v1,
     boot,
-    locking::{Deadline, Holder, Options, Request},
+    locking::{Holder, Options, Request},
+    under_lock::Grant,
 };
 use futures_util::future::BoxFuture;
 use std::{
     future::pending,
-    sync::{Arc, Weak},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::{
@@ -42,7 +43,7 @@ pub struct Guard {
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
-    _registration: Arc<Registration>,
+    _registration: Registration,
 }
 
 #[derive(Debug)]
@@ -50,23 +51,11 @@ struct State {
     /// The work has to begin to stop at this time of the boot clock.
     stop_at: Duration,
     lost: Option<String>,
-    /// The guard owns it, because the task lasts longer.
-    registration: Weak<Registration>,
 }
 
 impl State {
-    fn renew(&mut self, deadline: &Deadline) {
-        self.stop_at = deadline.term_at();
-        if let Some(registration) = self.registration.upgrade() {
-            registration.note_deadline(deadline.expires());
-        }
-    }
-
     fn lose(&mut self, reason: &str) {
         self.lost.get_or_insert_with(|| reason.into());
-        if let Some(registration) = self.registration.upgrade() {
-            registration.note_loss();
-        }
     }
 }
 
@@ -117,11 +106,11 @@ impl LockBuilder {
     pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
         let guards = self.client.guards.clone();
         let lock = self.message.lock.clone();
-        let is_exclusive = !self.message.shared && self.message.permits <= 1;
 
         let holder = self.request(false)?.until_granted().await?;
-        let registration = guards.register(lock, is_exclusive, holder.deadline.expires());
-        Ok(Guard::new(holder, Arc::new(registration)))
+        let grant = Grant::new(holder.grant(lock));
+        let registration = guards.register(Arc::clone(&grant));
+        Ok(Guard::new(holder, grant, registration))
     }
 
     pub(super) fn request(self, is_detached: bool) -> anyhow::Result<Request<LockDelay>> {
@@ -147,19 +136,20 @@ impl IntoFuture for LockBuilder {
 }
 
 impl Guard {
-    fn new(holder: Holder, registration: Arc<Registration>) -> Self {
+    fn new(holder: Holder, grant: Arc<Grant>, registration: Registration) -> Self {
         let granted = holder.granted;
         let due = holder.due.clone().map(Box::new);
-        let state = watch::Sender::new(State {
-            stop_at: holder.deadline.term_at(),
-            lost: None,
-            registration: Arc::downgrade(&registration),
-        });
+        let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
         let (exit_code, ended) = oneshot::channel();
         let stopping = Arc::default();
 
-        let task =
-            tokio::spawn(hold(holder, Reporter(state.clone()), Arc::clone(&stopping), ended));
+        let task = tokio::spawn(hold(
+            holder,
+            grant,
+            Reporter(state.clone()),
+            Arc::clone(&stopping),
+            ended,
+        ));
         Self { granted, due, state, stopping, exit_code, task, _registration: registration }
     }
 
@@ -251,6 +241,7 @@ impl Guard {
 /// Keeps the call open until the guard ends, even after a loss: the next holder may start as soon as it is closed.
 async fn hold(
     mut holder: Holder,
+    grant: Arc<Grant>,
     reporter: Reporter,
     stopping: Arc<Notify>,
     mut ended: oneshot::Receiver<Option<u8>>,
@@ -259,7 +250,7 @@ async fn hold(
         holder.check_deadline().await;
         let stop_at = holder.deadline.term_at();
         reporter.0.send_modify(|state| {
-            state.renew(&holder.deadline);
+            state.stop_at = stop_at;
             if let Some(reason) = &holder.lost {
                 state.lose(reason);
             }
@@ -275,8 +266,9 @@ async fn hold(
         }
     };
 
-    // The end of this task is no loss from here on.
-    reporter.0.send_modify(|state| state.registration = Weak::new());
+    if holder.lost.is_none() {
+        grant.note_release();
+    }
 
     let unconfirmed = holder.release(exit_code.filter(|_| holder.lost.is_none()), pending()).await;
     holder.lost.or(unconfirmed)

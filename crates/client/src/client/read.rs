@@ -1,6 +1,7 @@
 //! The messages and values that a client reads.
 
-use crate::{api::v1, link::Link};
+use crate::{Version, api::v1, link::Link};
+use anyhow::Context as _;
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,7 +17,10 @@ pub struct Value {
     pub origin: String,
     /// The time of publication, on the clock of that machine.
     pub time: SystemTime,
-    /// Whether the agent is cut off or behind, so that its group may have a newer value.
+    /// Identifies the change that has set it.
+    pub version: Version,
+    /// Whether the agent is cut off or behind, so that its group may have a newer value. Only a
+    /// [local](crate::Client::local) read can set this.
     pub may_be_old: bool,
 }
 
@@ -34,6 +38,8 @@ pub struct Message {
     pub time: SystemTime,
     /// Whether it changes the value of its topic.
     pub retained: bool,
+    /// Identifies that change.
+    pub version: Option<Version>,
     /// Whether it removes that value. The payload is then empty.
     pub removed: bool,
     /// Whether it is a value from an agent that is cut off or behind, so that the group may have a newer one.
@@ -56,7 +62,9 @@ impl Message {
     pub(super) fn new(rumor: v1::Rumor) -> Self {
         let v1::Rumor { topic, payload, origin, time_ms, version, removed, may_be_old, .. } = rumor;
         let time = UNIX_EPOCH + Duration::from_millis(time_ms);
-        Self { topic, payload, origin, time, retained: !version.is_empty(), removed, may_be_old }
+        let retained = !version.is_empty();
+        let version = Version::from_bytes(&version);
+        Self { topic, payload, origin, time, retained, version, removed, may_be_old }
     }
 }
 
@@ -68,18 +76,13 @@ impl Delivery {
 
 pub(super) async fn values(
     link: &mut Link,
-    topic: String,
-    is_pattern: bool,
+    request: v1::ValuesRequest,
 ) -> anyhow::Result<Vec<Value>> {
-    let request = v1::ValuesRequest { topic, is_pattern, ..<_>::default() };
     let (values, doubt) = crate::values::read(link, &request).await?;
 
-    let to_value = |Message { topic, payload, origin, time, .. }| Value {
-        topic,
-        payload,
-        origin,
-        time,
-        may_be_old: doubt.is_some(),
+    let to_value = |Message { topic, payload, origin, time, version, .. }| {
+        let version = version.context("the agent has sent a value without a version")?;
+        Ok(Value { topic, payload, origin, time, version, may_be_old: doubt.is_some() })
     };
-    Ok(values.into_iter().filter_map(|it| it.message).map(Message::new).map(to_value).collect())
+    values.into_iter().filter_map(|it| it.message).map(Message::new).map(to_value).collect()
 }

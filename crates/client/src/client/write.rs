@@ -1,10 +1,10 @@
 //! The calls that send messages and change values.
 
 use crate::{
-    Client, Error, ErrorKind,
+    Client, Error, ErrorKind, Version,
     api::{series_name, topic},
     waits::Wait,
-    writer::{Channel, Receipt, Retention, Writer},
+    writer::{Channel, Mode, Receipt, Retention, Writer},
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -31,6 +31,8 @@ pub struct Published {
     pub keeps_value: bool,
     /// With [`PublishBuilder::wait`], the number of nodes that have confirmed the message.
     pub reached: Option<u64>,
+    /// The version of the value that [`Client::set`] has set, unless the client is [local](Client::local).
+    pub version: Option<Version>,
 }
 
 /// The answer for an ordered message.
@@ -51,6 +53,7 @@ pub struct PublishBuilder {
     message: SendBuilder,
     topic: String,
     retention: Retention,
+    mode: Mode,
     audience: Option<u64>,
 }
 
@@ -70,6 +73,7 @@ impl PublishBuilder {
             message: SendBuilder::new(client, payload),
             topic: topic.into(),
             retention,
+            mode: Mode::Confirmed,
             audience: None,
         }
     }
@@ -89,17 +93,48 @@ impl PublishBuilder {
         self
     }
 
+    /// Sets or removes the value only if it still has this version. Otherwise the call fails with
+    /// [`Conflict`](ErrorKind::Conflict). This replaces an earlier condition.
+    pub fn if_version(mut self, version: Version) -> Self {
+        self.mode = Mode::Conditional(Some(version));
+        self
+    }
+
+    /// Like [`PublishBuilder::if_version`], for a topic that has no value. Only [`Client::set`] takes this condition.
+    pub fn if_absent(mut self) -> Self {
+        self.mode = Mode::Conditional(None);
+        self
+    }
+
+    fn checked_mode(&self) -> Result<Mode, Error> {
+        let is_local = self.message.client.is_local;
+
+        let problem = match (self.mode, self.retention) {
+            (Mode::Confirmed, _) if is_local => return Ok(Mode::Local),
+            (Mode::Conditional(_), Retention::None) => "a condition needs a value; use `set`",
+            (Mode::Conditional(None), Retention::Remove) => {
+                "a removal needs a value; use `if_version`"
+            }
+            (Mode::Conditional(_), _) if is_local => {
+                "a condition needs a majority; use a client without `local`"
+            }
+            (mode, _) => return Ok(mode),
+        };
+        Err(Error::invalid(problem))
+    }
+
     async fn publish(self) -> Result<Published, Error> {
+        let mode = self.checked_mode()?;
         let Self { message, retention, audience, .. } = self;
         let topic = topic(&self.topic).map_err(Error::invalid)?;
         if retention == Retention::Retain && message.payload.is_empty() {
             return Err(Error::invalid("a value cannot be empty; remove it instead"));
         }
 
-        let Receipt { number, is_repetition, keeps_value, reach, .. } =
-            message.write(Channel::Topic { topic, retention, audience }).await?;
+        let Receipt { number, is_repetition, keeps_value, reach, version, .. } =
+            message.write(Channel::Topic { topic, retention, mode, audience }).await?;
         let reached = reach.map(|reach| reach.heard);
-        Ok(Published { sequence: number, repeated: is_repetition, keeps_value, reached })
+        Ok(Published { sequence: number, repeated: is_repetition, keeps_value, reached, version })
     }
 }
 
@@ -132,8 +167,8 @@ impl SendBuilder {
         }
 
         let limit = channel.limit(client.timeout);
-        let wait = Wait::new(client.calls.clone(), channel.awaited(client.is_under_lock()));
-        let writer = Writer::new(channel, id);
+        let wait = Wait::new(client.calls.clone(), channel.awaited());
+        let writer = Writer::under(client.guards.under_lock(), channel, id);
         let link = client.link();
         let sending = async { writer.send_one(&mut link.await?, &wait, payload).await };
         let sent = wait.within(limit, Box::pin(sending)).await;

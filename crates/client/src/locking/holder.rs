@@ -32,9 +32,16 @@ pub struct Holder {
     pub lost: Option<String>,
     /// Set each time that the hold has outlived its agent.
     pub has_resumed: bool,
+    /// Set if processes that have inherited the grant go on after its release.
+    pub leaves_processes: bool,
 }
 
 impl Holder {
+    /// Names this grant of `lock` for changes of values.
+    pub fn grant(&self, lock: String) -> v1::Grant {
+        v1::Grant { agent: self.granted.agent, lock, fence: self.granted.fence }
+    }
+
     /// Waits for the next event of the agent, and applies it. This is cancel safe.
     pub async fn changed(&mut self) {
         let event = self.call.next().await;
@@ -94,7 +101,12 @@ impl Holder {
         patience: impl Future<Output = ()>,
     ) -> Result<(), String> {
         let limit = if exit_code.is_some() { RECORD_TIMEOUT } else { RELEASE_TIMEOUT };
-        let exit_code = exit_code.map(u32::from);
+        let request = v1::UnlockRequest {
+            ticket: 0,
+            exit_code: exit_code.map(u32::from),
+            is_lost: self.lost.is_some(),
+            leaves_processes: self.leaves_processes,
+        };
         let mut patience = pin!(patience);
 
         loop {
@@ -106,7 +118,7 @@ impl Holder {
 
             let agent = &mut self.call.agent;
             let answer =
-                timeout(limit, agent.calls.unlock(v1::UnlockRequest { ticket, exit_code })).await;
+                timeout(limit, agent.calls.unlock(v1::UnlockRequest { ticket, ..request })).await;
             let Err(status) = answer.map_err(|_| agent.silent().to_string())? else {
                 return Ok(());
             };

@@ -301,7 +301,15 @@ impl<W: Waiter> Request<W> {
             let deadline = self.deadline(&granted);
             let call =
                 LockCall::new(agent, self.connector.clone(), resume, granted.ticket, events)?;
-            return Ok(Holder { call, granted, due, deadline, lost: None, has_resumed: false });
+            return Ok(Holder {
+                call,
+                granted,
+                due,
+                deadline,
+                lost: None,
+                has_resumed: false,
+                leaves_processes: false,
+            });
         }
         Err(stopped(&agent))
     }
