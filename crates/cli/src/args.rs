@@ -41,7 +41,7 @@ Logs go to stderr. ROUNDELAY_LOG (or RUST_LOG) sets the level: error, warn, info
 ROUNDELAY_LOG_FORMAT=json prints each line as a JSON object.
 
 Exit codes: 0 success; 1 failure, or a check found a problem; 2 invalid usage, an invalid file or a \
-port in use; 3 no agent; 4 timeout; 5 no value for `get`. `roundelay lock` has its own.")]
+port in use; 3 no agent; 4 timeout; 5 no value for `get`; 6 conflict for `set`. `roundelay lock` has its own.")]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,

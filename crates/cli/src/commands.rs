@@ -21,6 +21,7 @@ mod program;
 mod repeat;
 mod reporter;
 mod resize;
+mod same_agent;
 mod show;
 mod texts;
 mod unlock;

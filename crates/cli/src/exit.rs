@@ -1,11 +1,12 @@
 //! The end of a command: its last output, and the exit by a signal.
 
-use crate::os;
+use crate::{failure::error_text, os, report::Answer};
 use futures_util::{
     StreamExt as _,
     future::OptionFuture,
     stream::{self, BoxStream, SelectAll, poll_fn},
 };
+use roundelay_client::writer::Conflict;
 use roundelay_program::output::Output;
 use rustix::process::Signal;
 use signal_hook::{flag::register_conditional_shutdown, low_level::emulate_default_handler};
@@ -37,7 +38,14 @@ pub(crate) async fn finish(
     if let Err(error) = &ended
         && !output.is_human()
     {
-        output.error(crate::failure::error_text(error)).await;
+        let message = error_text(error);
+        match error.downcast_ref::<Conflict>() {
+            Some(conflict) => {
+                let version = conflict.version.map(|version| version.to_string());
+                output.report(Answer::Conflict { message, version }).await;
+            }
+            None => output.error(message).await,
+        }
     }
 
     match wait_for_reader(output, deadline.filter(|_| ended.is_err())).await {

@@ -4,7 +4,10 @@ pub(crate) use roundelay_client::calls::TimedOut;
 
 use crate::{args::Cli, config};
 use clap::CommandFactory as _;
-use roundelay_client::connection::{Misconfigured, NoAgent, Unsupported, needs_key};
+use roundelay_client::{
+    connection::{Misconfigured, NoAgent, Unsupported, needs_key},
+    writer::Conflict,
+};
 use roundelay_program::{Usage, output::without_codes};
 
 /// A topic has no retained value.
@@ -30,7 +33,7 @@ pub(crate) fn error_text(error: &anyhow::Error) -> String {
 }
 
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,
-/// 5 without a value, and 1 for anything else.
+/// 5 without a value, 6 for a conflict, and 1 for anything else.
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     match error {
         _ if let Some(unknown) = error.downcast_ref::<UnknownOutcome>() => unknown.code,
@@ -38,6 +41,7 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
         _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
         _ if error.is::<TimedOut>() => 4,
         _ if error.is::<NoValue>() => 5,
+        _ if error.is::<Conflict>() => 6,
         _ => 1,
     }
 }

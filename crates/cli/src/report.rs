@@ -69,9 +69,15 @@ pub(crate) enum Answer {
         repeated: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
         value: Option<ValueEffect>,
+        /// The version of a confirmed value.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        version: Option<String>,
         #[serde(flatten)]
         reach: Option<Reach>,
     },
+    /// The condition of a change does not hold. The version is the current one, if the topic has a value.
+    #[serde(rename = "error")]
+    Conflict { message: String, version: Option<String> },
     /// Answers `get` for one topic.
     Value {
         #[serde(flatten)]
@@ -176,6 +182,7 @@ impl Printable for Answer {
                 let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
                 format!("published{value}{reach}")
             }
+            Self::Conflict { message, .. } => escape(message),
             Self::Value { value, .. } => value.describe(),
             Self::Values { values, .. } => values::table(values),
             Self::Sent { position, .. } => position.to_string(),
@@ -295,7 +302,13 @@ mod tests {
     #[test]
     fn json_format_is_stable() {
         let published = |reach| {
-            to_json(&Answer::Published { sequence: 3, repeated: false, value: None, reach })
+            to_json(&Answer::Published {
+                sequence: 3,
+                repeated: false,
+                value: None,
+                version: None,
+                reach,
+            })
         };
         assert_eq!(published(None), r#"{"event":"published","sequence":3}"#);
 

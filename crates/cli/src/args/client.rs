@@ -20,6 +20,7 @@ use roundelay::{
     core::{roles::SIZE_MIN, view::MEMBERS_MAX},
 };
 use roundelay_client::{
+    Version,
     address::socket_path,
     api::{lock_name, series_name, topic},
     connection::Agent,
@@ -189,8 +190,27 @@ pub(crate) struct Publish {
     pub(crate) retain: bool,
 
     /// Remove the value of the topic from every machine
-    #[arg(long, conflicts_with_all = ["retain", "text", "file"])]
+    #[arg(long, conflicts_with_all = ["retain", "text", "file", "if_absent"])]
     pub(crate) remove: bool,
+
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
+}
+
+/// The flags of `set` and `publish` that decide how a value changes.
+#[derive(Args)]
+pub(crate) struct ChangeArgs {
+    /// Change the value only if it still has this version, from `get --output json`; else exit code 6
+    #[arg(long, value_name = "VERSION", value_parser = version, conflicts_with = "local")]
+    pub(crate) if_version: Option<Version>,
+
+    /// Set the value only if the topic has none; else exit code 6
+    #[arg(long, conflicts_with_all = ["local", "if_version"])]
+    pub(crate) if_absent: bool,
+
+    /// Do not wait for a majority; the change spreads by gossip, and can be lost with this machine
+    #[arg(long)]
+    pub(crate) local: bool,
 }
 
 #[derive(Args)]
@@ -199,11 +219,15 @@ pub(crate) struct Publish {
 Examples:
   roundelay set config/workers 8
   roundelay set config/nginx < nginx.conf
-  roundelay set config/workers 8 --wait all --timeout 5s
+  roundelay set config/owner web1 --if-absent
+  roundelay set load/web1 0.7 --local
   roundelay publish config/workers --remove
 
-`roundelay get` prints the value, and subscribers receive it. An empty input is refused, because it usually comes from a \
-command that has failed. `roundelay publish TOPIC --remove` removes a value.")]
+The command succeeds when a majority has saved the value. `roundelay get` then prints it on any machine, and subscribers \
+receive it. An empty input is refused, because it usually comes from a command that has failed.
+
+Exit codes: 0 set; 6 the condition does not hold; 3 no agent; 4 timeout; 1 any other failure. The error says so if the \
+outcome is unknown.")]
 pub(crate) struct Set {
     /// Topic of the value; any name
     #[arg(value_name = "TOPIC", value_parser = topic)]
@@ -212,9 +236,12 @@ pub(crate) struct Set {
     #[command(flatten)]
     pub(crate) message: MessageArgs,
 
-    /// Wait until N agents have the value, this one included, or all live agents
+    /// Also wait until N agents have the value, this one included, or all live agents
     #[arg(long, value_name = "N|all", value_parser = audience)]
     pub(crate) wait: Option<u64>,
+
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
 }
 
 #[derive(Args)]
@@ -223,12 +250,12 @@ Examples:
   roundelay get config/nginx > new.conf && mv new.conf nginx.conf
   roundelay get 'config/*'      list the topics that match
   roundelay get                 list all topics with a value
+  roundelay get config/nginx --output json | jq -r .version
 
-`roundelay set` sets a value. Every agent has all values, so the command needs no majority. It \
-warns if the value may be out of date. Under `roundelay lock`, it waits for the members instead, and gets every \
-value that an earlier holder has set.
+The command prints the current value, or fails. That needs a majority. With --local, it prints the copy of the local agent \
+instead, and warns if that agent knows that it is behind. `roundelay set` sets a value.
 
-Exit codes: 0 found; 5 no value; 1 the agent cannot know yet; 3 no agent; 4 timeout.")]
+Exit codes: 0 found; 5 no value; 1 the agent cannot know, as without a majority; 3 no agent; 4 timeout.")]
 pub(crate) struct Get {
     /// Topic whose value to print; with *, which stands for any text, the topics are listed
     #[arg(value_name = "TOPIC", value_parser = topic, default_value = "*")]
@@ -237,6 +264,10 @@ pub(crate) struct Get {
     /// Treat * in TOPIC as an ordinary character
     #[arg(long)]
     pub(crate) exact: bool,
+
+    /// Read the copy of the local agent, which needs no majority, but may be old
+    #[arg(long)]
+    pub(crate) local: bool,
 
     #[command(flatten)]
     pub(crate) call: Call,
@@ -514,6 +545,11 @@ fn audience(text: &str) -> Result<u64, String> {
         _ if text.trim().eq_ignore_ascii_case("all") => Ok(0),
         _ => Err("use a number of agents, at least 1, or `all`".into()),
     }
+}
+
+/// Parses the argument of `--if-version`.
+fn version(text: &str) -> Result<Version, roundelay_client::Error> {
+    text.trim().parse()
 }
 
 /// Parses the argument of `--file`.

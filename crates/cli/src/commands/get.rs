@@ -16,15 +16,19 @@ use roundelay_client::{
 use roundelay_program::output::Output;
 use std::{io::IsTerminal as _, process::ExitCode};
 
-pub(super) async fn run(Get { topic, exact, call }: Get) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(Get { topic, exact, local, call }: Get) -> anyhow::Result<ExitCode> {
     let topic = topic.to_string();
     let is_pattern = topic.contains('*') && !exact;
-    let request = v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, ..<_>::default() };
+    let request =
+        v1::ValuesRequest { topic, is_pattern, sizes_only: is_pattern, local, ..<_>::default() };
 
     let limit = call.timeout;
-    let patience =
-        if runs_under_lock() { Patience::for_values(limit) } else { Patience::only_within(limit) };
-    with_link(&call, Awaited::values(runs_under_lock()), patience, async |link, output| {
+    let patience = if local && !runs_under_lock() {
+        Patience::only_within(limit)
+    } else {
+        Patience::for_values(limit)
+    };
+    with_link(&call, Awaited::values(local), patience, async |link, output| {
         let (values, doubt) = values::read(link, &request).await?;
         if let Some(doubt) = doubt {
             output.stderr_line(format!("warning: {doubt}")).await;

@@ -16,11 +16,12 @@ use super::{
     lock_request::{conclude, request},
     program::{CHECK_INTERPRETER, is_found},
     reporter::Reporter,
+    same_agent::SameAgent,
 };
-use crate::{args::client::Lock, exit, failure::error_text, report::LockReport};
+use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
 use held::HeldLock;
 use roundelay_client::{
-    link::FENCE,
+    link::{FENCE, GRANTS, grants_with},
     waits::{LOCK, LOCKS},
 };
 use roundelay_program::{args::Format, log};
@@ -91,6 +92,7 @@ async fn run_locked(
         ended = Some(shell_code(ExitStatus::from_raw(signal.as_raw())));
     }
     let result = ended.filter(|_| args.job.is_job() && held.holder.lost.is_none());
+    held.holder.leaves_processes = args.close && !os::processes().is_childless();
     front.confirm_release();
     let unrecorded =
         held.holder.release(result, front.stopped()).await.filter(|_| result == Some(0));
@@ -207,8 +209,11 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
     }
 
     let granted = held.holder.granted;
+    let grants = grants_with(held.holder.grant(args.name.to_string()));
+    let same_agent = SameAgent::new(&args.target, &held.holder.call.agent);
     let run = |words: &[OsString]| {
         Command::new(&words[0])
+            .envs(same_agent.variables())
             .args(&words[1..])
             .stdin(stdin.try_clone()?)
             .stdout(stdout.try_clone()?)
@@ -216,6 +221,7 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
             .env(LOCK, args.name.as_str())
             .env(LOCKS, format!("{}{}\n", env::var(LOCKS).unwrap_or_default(), args.name))
             .env(FENCE, granted.fence.to_string())
+            .env(GRANTS, &grants)
             .envs(granted.slot.map(|slot| ("ROUNDELAY_SLOT", slot.to_string())))
             .envs(held.job_variables.iter().cloned())
             .spawn()

@@ -7,7 +7,7 @@ use super::{
     texts::{Lines, read_file},
 };
 use crate::{
-    args::client::{MessageArgs, Publish, Set},
+    args::client::{ChangeArgs, MessageArgs, Publish, Set},
     exit::{self, STOP_SIGNALS, catch},
     failure::{UnknownOutcome, error_text},
 };
@@ -17,9 +17,9 @@ use futures_util::StreamExt as _;
 use printer::Printer;
 use roundelay::Limits;
 use roundelay_client::{
-    link::{Link, Patience, runs_under_lock},
+    link::{Link, Patience},
     waits::Wait,
-    writer::{Channel, Retention, Writer},
+    writer::{Channel, Mode, Retention, Writer},
 };
 use roundelay_program::{Shutdown, Usage, output::Output};
 use std::{
@@ -36,7 +36,8 @@ const UNWRITTEN: &str = "messages were sent, but their answers cannot be written
 const LONG_PIPE: &str = "warning: --id cannot protect this much input, so do not send it again; give each part of a long input its own id";
 
 pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
-    let Publish { topic, mut message, wait: audience, retain, remove } = args;
+    let Publish { topic, mut message, wait: audience, retain, remove, change } = args;
+    let mode = mode(&change);
     let has_lines = message.text.is_none() && message.file.is_none();
 
     let retention = if remove {
@@ -48,24 +49,37 @@ pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
         anyhow::ensure!(!has_lines, Usage(reason.into()));
         Retention::Retain
     } else {
+        let reason = "--local and conditions apply to values; add --retain or --remove";
+        anyhow::ensure!(mode == Mode::Confirmed, Usage(reason.into()));
         Retention::None
     };
-    Command::new(message, Channel::Topic { topic, retention, audience }).run().await
+    Command::new(message, Channel::Topic { topic, retention, mode, audience }).run().await
 }
 
-pub(super) async fn set(Set { topic, mut message, wait }: Set) -> anyhow::Result<ExitCode> {
+pub(super) async fn set(Set { topic, mut message, wait, change }: Set) -> anyhow::Result<ExitCode> {
     if message.text.is_none() && message.file.is_none() {
         let reason = "the value is missing; give its text, use --file FILE, or pipe it in";
         anyhow::ensure!(!io::stdin().is_terminal(), Usage(reason.into()));
         message.file = Some("-".into());
     }
 
-    let channel = Channel::Topic { topic, retention: Retention::Retain, audience: wait };
+    let channel =
+        Channel::Topic { topic, retention: Retention::Retain, mode: mode(&change), audience: wait };
     Command { refuses_empty: true, ..Command::new(message, channel) }.run().await
 }
 
 pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
     Command::new(message, Channel::Order).run().await
+}
+
+fn mode(change: &ChangeArgs) -> Mode {
+    if change.local {
+        Mode::Local
+    } else if change.if_absent || change.if_version.is_some() {
+        Mode::Conditional(change.if_version)
+    } else {
+        Mode::Confirmed
+    }
 }
 
 struct Command {
@@ -79,8 +93,7 @@ impl Command {
     fn new(args: MessageArgs, channel: Channel) -> Self {
         let output = Output::start(args.call.client.output.format, None, Shutdown::new());
         let writer = Writer::new(channel.clone(), args.id.clone());
-        let wait =
-            Wait::new(args.call.client.target.to_target(), channel.awaited(runs_under_lock()));
+        let wait = Wait::new(args.call.client.target.to_target(), channel.awaited());
         Self { args, refuses_empty: false, writer, printer: Printer::new(channel, wait, output) }
     }
 

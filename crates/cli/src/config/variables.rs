@@ -11,10 +11,11 @@ use std::env;
 const PREFIX: &str = "ROUNDELAY_";
 
 /// Further variables that Roundelay reads, and those that it sets for commands and handlers.
-const OTHERS: [&str; 23] = [
+const OTHERS: [&str; 24] = [
     "ATTEMPT",
     "CONFIG",
     "FENCE",
+    "GRANTS",
     "ID",
     "LOCK",
     "LOCKS",

@@ -1,7 +1,7 @@
 //! Retained values, and their list.
 
 use super::jobs::ago;
-use roundelay_client::api::v1;
+use roundelay_client::{Version, api::v1};
 use roundelay_program::output::{align, escape, grouped, text_and_base64};
 use serde::Serialize;
 
@@ -12,6 +12,7 @@ pub(crate) struct ValueLine {
     origin: String,
     /// The time of publication, in milliseconds since 1970.
     time_ms: u64,
+    version: Option<String>,
     bytes: u64,
     /// Omitted in a list.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -42,8 +43,10 @@ impl ValueEffect {
 
 impl ValueLine {
     pub(crate) fn listed(value: &v1::Value) -> Self {
-        let v1::Rumor { topic, origin, time_ms, .. } = value.message.clone().unwrap_or_default();
-        Self { topic, origin, time_ms, bytes: value.bytes, text: None, base64: None }
+        let v1::Rumor { topic, origin, time_ms, version, .. } =
+            value.message.clone().unwrap_or_default();
+        let version = Version::from_bytes(&version).map(|version| version.to_string());
+        Self { topic, origin, time_ms, version, bytes: value.bytes, text: None, base64: None }
     }
 
     pub(crate) fn with_content(self, payload: &[u8]) -> Self {

@@ -46,6 +46,8 @@ const SUBSCRIBE: &[Section] = &[
 
 const DELIVERIES: &[Section] = &[("Start", &["as", "from"], &["state-dir"]), STOP, OUTPUT, HANDLER];
 
+const VALUE: Section = ("Value", &["retain", "remove"], &["if-version", "if-absent", "local"]);
+
 const STOP: Section = ("Stop", &["once", "count", "timeout"], &[]);
 const OUTPUT: Section = ("Output", &["output", "raw", "save"], &[]);
 const HANDLER: Section = ("Handler", &["exec", "arg"], &["exec-timeout", "retries", "on-failure"]);
@@ -76,6 +78,7 @@ fn sections(name: &str) -> &'static [Section] {
         "agent" => AGENT,
         "subscribe" => SUBSCRIBE,
         "deliveries" => DELIVERIES,
+        "publish" => &[VALUE],
         "members" => &[HANDLER],
         "tokenring" | "gossip" => &[NETWORK, SCRIPTS],
         "multicast" => &[NETWORK, FAILURES, SCRIPTS],

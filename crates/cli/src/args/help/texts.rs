@@ -16,7 +16,8 @@ The lock is released when COMMAND and all processes that it started have exited.
 machines fail, and while its own agent restarts within a few seconds. It needs an agent on its own machine.
 
 COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The fencing token grows \
-with every grant, so storage can reject writes from a previous holder.
+with every grant, so storage can reject writes from a previous holder. Its `roundelay` commands use the same agent, and \
+cannot change a value once the lock is lost.
 
 Signals: SIGINT, SIGTERM and SIGHUP go to the process group of COMMAND. When COMMAND has exited, processes that it left \
 running receive SIGTERM. Send the signal again after a second to kill them. Ctrl-C counts only if COMMAND exits within a \

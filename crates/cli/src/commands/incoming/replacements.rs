@@ -98,7 +98,7 @@ impl Replacements {
 
     async fn read_value(&self, topic: &str) -> Option<v1::ValuesResponse> {
         let agent = self.target.reach(Patience::Brief).await.ok()?;
-        let request = v1::ValuesRequest { topic: topic.into(), ..<_>::default() };
+        let request = v1::ValuesRequest { topic: topic.into(), local: true, ..<_>::default() };
         ask(&agent, agent.calls.clone().values(request)).await.ok()
     }
 

@@ -3,7 +3,7 @@
 use crate::report::{Answer, Reach, ValueEffect};
 use roundelay_client::{
     waits::Wait,
-    writer::{Channel, Listener, Receipt, Retention},
+    writer::{Channel, Listener, Mode, Receipt, Retention},
 };
 use roundelay_program::output::{Lines, Output};
 use std::{cell::Cell, convert::Infallible};
@@ -36,7 +36,8 @@ impl Printer {
             Retention::Remove => Some(ValueEffect::Removed),
         };
         let reach = receipt.reach.clone().map(Reach::from);
-        Answer::Published { sequence: receipt.number, repeated, value, reach }
+        let version = receipt.version.map(|version| version.to_string());
+        Answer::Published { sequence: receipt.number, repeated, value, version, reach }
     }
 }
 
@@ -48,11 +49,12 @@ impl Listener for Printer {
             self.output.stderr_line(note).await;
         }
 
-        if let Channel::Topic { topic, .. } = &self.channel
+        if let Channel::Topic { topic, mode, .. } = &self.channel
             && receipts.iter().any(|it| it.had_no_value)
         {
+            let place = if *mode == Mode::Local { " on this agent" } else { "" };
             let text = format!(
-                "warning: {topic} had no value on this agent; `roundelay get` lists the topics with one"
+                "warning: {topic} had no value{place}; `roundelay get` lists the topics with one"
             );
             self.output.stderr_line(text).await;
         }
