@@ -12,6 +12,7 @@
 //! three quarters of a short lease.
 
 pub(crate) mod calls;
+pub(crate) mod clock;
 pub(crate) mod cluster;
 mod dir;
 mod group;

@@ -1,12 +1,15 @@
 //! Subscriptions, handlers, files and streams, through agents.
 
 mod blocks;
+mod conditions;
+mod confirmed;
 mod content;
 mod gaps;
 mod handlers;
 mod members;
 mod repetitions;
 mod resume;
+mod same_agent;
 mod senders;
 mod streams;
 mod under_lock;

@@ -188,9 +188,13 @@ impl Walk {
         self.spawn("locks taken").pipe("").prints(1, "held by web1").reports(1, "out of date");
         self.spawn("deliveries --once").pipe("").prints(0, "first").reports(0, "out of date");
         self.spawn("lock free --timeout 1s -- true").pipe("").reports(3, "majority");
-        self.spawn("publish config still --retain").pipe("").ok();
-        self.spawn("get config").pipe("").prints(0, "still").reports(0, "out of date");
-        self.spawn("get unknown").pipe("").reports(1, "out of date");
+        self.spawn("publish config still --retain --local").pipe("").ok();
+        self.spawn("get config --local").pipe("").prints(0, "still").reports(0, "out of date");
+        self.spawn("get unknown --local").pipe("").reports(1, "out of date");
+
+        for line in ["get config", "set config never"] {
+            self.spawn(&format!("{line} --timeout 1s")).pipe("").reports(4, "no answer");
+        }
 
         self.spawn(&format!("{unlock} --timeout 1s")).pipe("").reports(3, "majority");
 

@@ -39,12 +39,16 @@ fn expect_doubt(group: &Group, index: usize) {
         true
     );
 
-    for line in
-        ["get config", "subscribe config --once", "subscribe config --count 1", "deliveries --once"]
-    {
+    for line in [
+        "get config --local",
+        "subscribe config --once",
+        "subscribe config --count 1",
+        "deliveries --once",
+    ] {
         group.run(index, line).prints(0, "own").reports(0, DOUBT);
     }
-    group.run(index, "get other").reports(1, DOUBT);
+    group.run(index, "get other --local").reports(1, DOUBT);
+    assert_eq!(group.run(index, "get config").reports(1, "").stdout, "");
 }
 
 #[test]

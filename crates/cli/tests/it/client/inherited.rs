@@ -76,7 +76,7 @@ async fn assert_confined(calls: &mut Calls, ticket: u64) {
     assert_denied(calls.status(v1::StatusRequest::default()).await);
     assert_denied(calls.lock(request("other")).await);
     assert_denied(calls.lock(Confine::Now.call(request("other"))).await);
-    assert_denied(calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await);
+    assert_denied(calls.unlock(v1::UnlockRequest { ticket, ..<_>::default() }).await);
     assert_denied(calls.decline(v1::DeclineRequest { ticket }).await);
     assert_denied(calls.report_stopping(v1::StoppingRequest { ticket }).await);
 
@@ -105,7 +105,7 @@ async fn confined_connection_reaches_only_its_own_grant() {
         let leftover = v1::LeftoverRequest { lock: "own".into(), fence, process: "sh".into() };
         calls.report_leftover(leftover).await.unwrap();
         calls.report_stopping(v1::StoppingRequest { ticket }).await.unwrap();
-        calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+        calls.unlock(v1::UnlockRequest { ticket, ..<_>::default() }).await.unwrap();
         assert_denied(calls.lock(request("own")).await);
     }
     other.release().await;

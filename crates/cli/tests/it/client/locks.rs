@@ -88,7 +88,7 @@ async fn cancelled_requests_leave_the_other_locks_alone() {
     group[0].signal("CONT");
 
     drop(lock("b").await);
-    calls.clone().unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+    calls.clone().unlock(v1::UnlockRequest { ticket, ..<_>::default() }).await.unwrap();
     drop(timeout(secs(30), lock("a")).await.unwrap());
 }
 

@@ -80,7 +80,7 @@ impl Client {
     /// Waits for the grant and releases the lock.
     pub(crate) async fn release(&mut self) {
         let ticket = self.granted().await;
-        self.calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+        self.calls.unlock(v1::UnlockRequest { ticket, ..<_>::default() }).await.unwrap();
     }
 
     /// Waits for the grant, and returns its ticket.

@@ -65,10 +65,7 @@ fn removal_reports_whether_there_was_a_value() {
     let group = agents(1, 0);
     group.ok(0, "set config v1");
 
-    group
-        .run(0, "publish confg --remove")
-        .reports(0, "no value on this agent")
-        .prints(0, "removed");
+    group.run(0, "publish confg --remove").reports(0, "had no value").prints(0, "removed");
     assert_eq!(group.json(0, "publish config --remove")["value"], "removed");
 }
 

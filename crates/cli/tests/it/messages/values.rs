@@ -88,16 +88,16 @@ fn agent_without_its_group_says_that_values_may_be_old() {
 
     group.start(1, DATA).wait_for("ready");
     let patient = group.spawn(1, "subscribe config --once --timeout 2m");
-    group.run(1, "get config").prints(0, "old").reports(0, "has not caught up");
+    group.run(1, "get config --local").prints(0, "old").reports(0, "has not caught up");
     group.run(1, "subscribe config --count 1 --output json").prints(0, r#""may_be_old":true"#);
-    group.run(1, "get other").reports(1, "has not caught up");
+    group.run(1, "get other --local").reports(1, "has not caught up");
     group.run(1, "subscribe other --once").reports(1, "has not caught up");
-    group.run(1, "publish config older --retain --id a").reports(1, "has not caught up");
+    group.run(1, "publish config older --retain --local --id a").reports(1, "has not caught up");
 
     group.start(0, DATA);
     patient.pipe("").prints(0, "new");
     wait_until("the new value", || {
-        let ended = group.run(1, "get config");
+        let ended = group.run(1, "get config --local");
         ended.stdout.contains("new") && ended.stderr.is_empty()
     });
 }
@@ -124,7 +124,7 @@ fn agent_catches_up_after_it_was_suspended() {
 
     group[1].signal("STOP");
     group.ok(0, "publish config new --retain");
-    let reader = group.spawn(1, "get config --timeout 2m");
+    let reader = group.spawn(1, "get config --local --timeout 2m");
     thread::sleep(secs(5));
 
     group[1].signal("CONT");

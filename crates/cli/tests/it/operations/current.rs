@@ -1,27 +1,10 @@
 //! An agent says when its answers may be old, and confirms only what lasts.
 
-use crate::harness::{Group, is_available, secs, wait_until, web};
+use crate::harness::{Group, clock, secs, wait_until, web};
 use std::{fs, time::Instant};
 
 const DISK: &str = "--data-dir $NAME";
 const JOB: &str = "lock purge --every 1h -- false";
-
-/// A preloaded library that sets the clock of a process one year ahead while the file `$AHEAD` exists.
-const AHEAD: &str = r#"
-#define _GNU_SOURCE
-#include <errno.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-
-int clock_gettime(clockid_t clock, struct timespec *now) {
-    int failed = syscall(SYS_clock_gettime, clock, now), error = errno;
-    if (clock == CLOCK_REALTIME && !access(getenv("AHEAD"), F_OK)) now->tv_sec += 365 * 86400;
-    errno = error;
-    return failed;
-}
-"#;
 
 #[test]
 fn pause_survives_sigkill_or_fails() {
@@ -65,7 +48,7 @@ fn reads_warn_without_a_majority() {
         group.get(0, "/readyz").contains("cannot reach a majority")
     });
 
-    for line in ["get config", "subscribe config --once", "subscribe other --once"] {
+    for line in ["get config --local", "subscribe config --once", "subscribe other --once"] {
         group.run(0, line).reports(0, "cannot reach a majority");
     }
 }
@@ -75,7 +58,7 @@ fn agent_stays_with_the_only_copy() {
     let mut group = Group::listed(3, DISK);
     group.ok(0, "publish config --retain one");
     group.kill(&[1, 2]);
-    group.ok(0, "publish config --retain two");
+    group.ok(0, "publish config --retain two --local");
     group.run(0, "leave").reports(1, "all values (topics: config)");
 
     (1..3).for_each(|index| _ = group.start_listed(index, DISK));
@@ -87,7 +70,7 @@ fn agent_stays_with_the_only_copy() {
 fn agent_stays_while_the_others_cannot_save_its_values() {
     let group = Group::listed(2, DISK);
     group.dir.shell("mkdir web2/values.redb.new");
-    group.ok(0, "publish config --retain one --wait all");
+    group.ok(0, "publish config --retain one --local --wait all");
     group.run(0, "leave --drain 1m").reports(1, "all values (topics: config)");
 
     group.dir.shell("rmdir web2/values.redb.new");
@@ -114,7 +97,7 @@ fn agent_stays_if_the_receiver_dies_before_it_saves() {
     group.run(0, JOB).reports(1, "");
     group.run(0, "leave").reports(1, "has saved all job records");
 
-    group.ok(0, "publish config --retain one --wait all");
+    group.ok(0, "publish config --retain one --local --wait all");
     group.kill(&[1]);
     group.run(0, "leave").reports(1, "values (topics: config)");
 
@@ -124,27 +107,24 @@ fn agent_stays_if_the_receiver_dies_before_it_saves() {
 
 #[test]
 fn agent_changes_no_values_while_its_clock_is_refused() {
-    if !is_available("a C compiler", "cc --version") {
-        return;
-    }
     let mut group = Group::new(2);
+    let Some([library, _]) = clock::ahead(&group.dir, secs(365 * 86_400)) else { return };
     group.dir.run("key generate").ok();
-    group.dir.write("ahead.c", AHEAD);
-    group.dir.shell("cc -shared -fPIC -o ahead.so ahead.c && touch web2.ahead");
+    group.dir.shell("touch web2.ahead");
 
     for (index, join) in [String::new(), format!("--join {}", group.address(0))].iter().enumerate()
     {
         let flags =
             format!("{DISK} {join} --group-key group.key --socket $NAME.sock --output json");
         let switch = format!("{}.ahead", Group::name(index));
-        let variables = [("LD_PRELOAD", "./ahead.so"), ("AHEAD", &switch)];
+        let variables = [library, ("AHEAD", &switch)];
         group
             .nodes
             .insert(index, group.dir.start_with(&group.agent_line(index, &flags), &variables));
         group[index].wait_for("ready");
     }
 
-    let retain = "publish config --retain one --agent ./web2.sock";
+    let retain = "publish config --retain one --local --agent ./web2.sock";
     group.run(1, retain).reports(1, "for its clock");
     group.dir.shell("rm web2.ahead");
     group.wait_view();

@@ -86,7 +86,10 @@ async fn call(port: u16, called_ms: u64) -> bool {
         match events.message().await.unwrap().unwrap().kind.unwrap() {
             Kind::Skipped(_) => return false,
             Kind::Granted(v1::Granted { ticket, .. }) => {
-                calls.unlock(v1::UnlockRequest { ticket, exit_code: Some(0) }).await.unwrap();
+                calls
+                    .unlock(v1::UnlockRequest { ticket, exit_code: Some(0), ..<_>::default() })
+                    .await
+                    .unwrap();
                 return true;
             }
             _ => {}

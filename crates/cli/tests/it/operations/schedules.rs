@@ -35,7 +35,11 @@ async fn call(port: u16, job: &v1::Job, called_ms: u64, exit_code: u32) -> bool 
             Kind::Skipped(_) => return false,
             Kind::Granted(v1::Granted { ticket, .. }) => {
                 calls
-                    .unlock(v1::UnlockRequest { ticket, exit_code: Some(exit_code) })
+                    .unlock(v1::UnlockRequest {
+                        ticket,
+                        exit_code: Some(exit_code),
+                        ..<_>::default()
+                    })
                     .await
                     .unwrap();
                 return true;

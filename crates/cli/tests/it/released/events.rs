@@ -330,7 +330,13 @@ fn faults(program: &Path) -> Output {
     output.push(("members (entry that decides a tie)".into(), first.unwrap().clone()));
     group.kill(&[1]);
     output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
-    for line in ["get config", "locks unused", "jobs"] {
+    // Before `--local` existed, every read outside of a lock was local.
+    let get = if group.ok(0, "get --help").contains("--local") {
+        "get config --local"
+    } else {
+        "get config"
+    };
+    for line in [get, "locks unused", "jobs"] {
         output.push(wait_as(&group, "old", line, r#""may_be_old":true"#));
     }
     output.extend(run_until(

@@ -218,7 +218,10 @@ async fn is_skipped(port: u16, job: &Value) -> bool {
         match events.message().await.unwrap().unwrap().kind.unwrap() {
             LockEvent::Skipped(_) => return true,
             LockEvent::Granted(v1::Granted { ticket, .. }) => {
-                calls.unlock(v1::UnlockRequest { ticket, exit_code: Some(0) }).await.unwrap();
+                calls
+                    .unlock(v1::UnlockRequest { ticket, exit_code: Some(0), ..<_>::default() })
+                    .await
+                    .unwrap();
                 return false;
             }
             _ => {}
