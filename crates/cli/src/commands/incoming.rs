@@ -12,7 +12,6 @@ mod replacements;
 pub(super) mod witness;
 
 use super::calls::{for_at_most, open_link};
-use super::same_agent::SameAgent;
 use crate::args::{
     client::{Call, Deliveries, Members, Subscribe},
     receive::Receive,
@@ -181,9 +180,6 @@ impl<'a> Command<'a> {
             opened = self.open(output) => opened?,
             () = stop.requested() => return Ok(()),
         };
-        if let Some(handler) = &mut handler {
-            handler.same_agent = SameAgent::new(&self.call.client.target, &link.agent);
-        }
         if let Some((handler, place)) = handler.as_mut().zip(place.as_ref()) {
             let on_wait = output.stderr_line("waiting for the handlers of the previous subscriber");
             tokio::select! {

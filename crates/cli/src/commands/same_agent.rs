@@ -1,4 +1,4 @@
-//! Lets a command under a lock or a handler find the agent that this process uses.
+//! Lets a command under a lock find the agent that this process uses.
 
 use crate::{args::client::AgentTarget, config::variable};
 use roundelay_client::{address::socket_path, connection::Agent, settings::named_file};
@@ -13,7 +13,6 @@ const SOCKET_BYTES_MAX: usize = 100;
 
 /// The variables for a child process. An empty one counts as not set. Paths are absolute, because the child may change
 /// its directory.
-#[derive(Default)]
 pub(super) struct SameAgent(Vec<(String, OsString)>);
 
 impl SameAgent {

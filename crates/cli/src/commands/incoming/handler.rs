@@ -8,10 +8,7 @@ use super::{
 };
 use crate::{
     args::receive::{Handle, OnFailure},
-    commands::{
-        program::{CHECK_INTERPRETER, is_program},
-        same_agent::SameAgent,
-    },
+    commands::program::{CHECK_INTERPRETER, is_program},
     report::{Answer, Handled},
 };
 use anyhow::Context as _;
@@ -51,7 +48,6 @@ pub(super) struct Handler<'a> {
     pub(super) failures: Cell<u64>,
     /// The lock that the running handlers of a named subscription hold.
     pub(super) lock: Option<File>,
-    pub(super) same_agent: SameAgent,
 }
 
 /// The end of all runs for an item.
@@ -89,15 +85,7 @@ impl<'a> Handler<'a> {
             let text = format!("--exec: \"{}\" is not an executable file", program.display());
             return Err(Usage(format!("{text}; {remedy}")));
         }
-        Ok(Some(Self {
-            program,
-            args,
-            output,
-            stop,
-            failures: Cell::new(0),
-            lock: None,
-            same_agent: SameAgent::default(),
-        }))
+        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0), lock: None }))
     }
 
     /// Runs the program until it succeeds, has no retries left, or its value is replaced.
@@ -231,7 +219,6 @@ impl<'a> Handler<'a> {
 
         let mut command = Command::new(self.program);
         command.args(&self.args.arguments).stdin(input).process_group(0);
-        command.envs(self.same_agent.variables());
         command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
         if !self.output.is_human() {
             command.stdout(io::stderr());

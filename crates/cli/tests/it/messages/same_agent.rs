@@ -1,4 +1,4 @@
-//! A command under a lock and a handler use the agent of the command that runs them.
+//! A command under a lock uses the agent of that lock.
 
 use crate::harness::{Group, PROGRAM, Process};
 
@@ -21,9 +21,6 @@ fn child_uses_the_agent_of_its_parent() {
     for agent in [group.address(1).as_str(), "./staging.sock", "unix:staging.sock"] {
         let lock = format!("lock deploy --agent {agent} -- sh -c {script}");
         assert_eq!(group.ok(0, &lock), "staging\n");
-
-        let line = format!("subscribe group --once --agent {agent} --exec sh --arg=-c --arg");
-        Process::spawn(group.command(0, &line).arg(&script)).pipe("").prints(0, "staging");
     }
 
     group.dir.write("settings.toml", "agent = './staging.sock'");
