@@ -171,7 +171,12 @@ impl Messages {
         let value =
             Arc::new(Value::new(topic, lowest.above(seen.version), origin, now_ms, content));
 
-        let confirmed = if let Some(version) = earlier.and_then(|(_, stamp)| stamp.version) {
+        // A local change with the same id has another writer, and nobody has confirmed it.
+        let first_version = earlier.and_then(|(_, stamp)| stamp.version);
+        let earlier =
+            earlier.filter(|_| first_version.is_some_and(|it| it.writer() == lowest.writer()));
+
+        let confirmed = if let Some(version) = earlier.and(first_version) {
             Confirmed { version, had_value: true, is_repetition: true }
         } else {
             let value = Arc::clone(&value);

@@ -92,13 +92,22 @@ impl Messages {
     ) -> Result<v1::ChangeValueResponse, Status> {
         let change = to_change(request)?;
         self.admit(Need::Publish).await?;
-        self.change_here(change).await
+
+        // The observer soon turns to another member. If its change waited here, it could take effect a second time.
+        if self.node.view().is_none() || !self.group.has(Need::Majority) {
+            return Err(unavailable(NO_MAJORITY));
+        }
+        let submitted = async { Ok(self.change_here(change).await) };
+        self.within_limit(submitted).await.map_err(|error| unknown(error.message()))?
     }
 
     async fn change_here(&self, change: Change) -> Result<v1::ChangeValueResponse, Status> {
         if self.node.observes() {
             return Err(unavailable("this agent is an observer"));
         }
+
+        // A round that cannot end would also hold up all reads.
+        self.check_disks("value")?;
 
         let answer = |is_done, version: Option<Version>, had_value| v1::ChangeValueResponse {
             is_done,

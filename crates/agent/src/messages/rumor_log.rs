@@ -15,7 +15,10 @@ pub(crate) use stored::Stored;
 
 use crate::{group::GroupState, message_log::follows};
 use futures_util::FutureExt as _;
-use roundelay::{MessageId, Node, Rumor, Rumors, Topic, values::ValueChanges};
+use roundelay::{
+    MessageId, Name, Node, Rumor, Rumors, Topic,
+    values::{Value, ValueChanges},
+};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
 use std::{sync::Arc, time::Duration};
@@ -78,13 +81,7 @@ impl RumorLog {
             tokio::select! {
                 rumor = inputs.rumors.next_block() => {
                     let Some(rumor) = rumor else { break };
-                    let is_value = rumor.as_ref().is_ok_and(|it| it.stamp().version.is_some());
                     self.add_waiting(rumor.ok(), &mut inputs.rumors);
-
-                    if is_value && inputs.values.has_changed() {
-                        copy_at = None;
-                        self.copy_values(inputs).await;
-                    }
                     tokio::task::yield_now().await;
                 }
                 () = inputs.values.changed(), if copy_at.is_none() => {
@@ -179,7 +176,12 @@ impl RumorLog {
         let waiting = std::iter::from_fn(|| rumors.next_block().now_or_never()?).flatten();
         let now = Now::read();
         self.update(|stored| {
-            first.into_iter().chain(waiting).for_each(|rumor| stored.add(rumor, now));
+            for rumor in first.into_iter().chain(waiting) {
+                if let Some(value) = value_of(&rumor) {
+                    stored.merge_value(Arc::new(value));
+                }
+                stored.add(rumor, now);
+            }
         });
     }
 
@@ -188,12 +190,7 @@ impl RumorLog {
         let values = inputs.values.take().await;
         self.add_waiting(None, &mut inputs.rumors);
 
-        self.update(|stored| {
-            for value in values {
-                stored.values.merge(value);
-                stored.values.trim();
-            }
-        });
+        self.update(|stored| values.into_iter().for_each(|value| stored.merge_value(value)));
     }
 
     /// Takes all that the node has, and marks the rumors that it no longer expects as gone.
@@ -230,4 +227,15 @@ impl RumorLog {
             });
         }
     }
+}
+
+/// Returns the value that a rumor carries, if any.
+fn value_of(rumor: &Rumor) -> Option<Value> {
+    let stamp = rumor.stamp();
+    let version = stamp.version?;
+    let origin = Name::new(&rumor.origin).ok()?;
+    let topic = Topic::new(rumor.topic.as_str())?;
+
+    let payload = (!stamp.is_removal).then(|| rumor.payload.clone());
+    Some(Value::new(topic, version, origin, stamp.time_ms, payload))
 }

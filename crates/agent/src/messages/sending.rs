@@ -218,7 +218,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
                 }
                 Next::New(count) => {
                     expiry.check(|| checked.is_some_and(|id| messages.log.has_forgotten(id)))?;
-                    messages.check_disks()?;
+                    messages.check_disks("message")?;
                     let payloads = &self.unsent.make_contiguous()[..count];
                     messages.enqueue(payloads, &self.sender, id).await.map_err(send_error)?.boxed()
                 }
@@ -305,7 +305,7 @@ impl Messages {
 
         if !self.node.observes() && id.as_ref().is_none_or(|id| id.is_new) {
             let id = id.as_ref().map(|id| to_id(id, "")).transpose()?;
-            self.check_disks()?;
+            self.check_disks("message")?;
             let receipt = self.enqueue(slice::from_ref(&payload), &sender, id).await;
             match receipt.map_err(send_error)?.await[0] {
                 Err(SendError::Leaving) if self.node.observes() => {}
@@ -323,8 +323,8 @@ impl Messages {
         answers.next().await.expect("`positions` is still open")?.remove(0)
     }
 
-    /// Refuses new messages while the group keeps a member with a full disk.
-    fn check_disks(&self) -> Result<(), Status> {
+    /// Refuses a new message or value while the group keeps a member with a full disk.
+    pub(super) fn check_disks(&self, content: &str) -> Result<(), Status> {
         let names = self.node.full_members();
         if names.is_empty() {
             return Ok(());
@@ -332,7 +332,7 @@ impl Messages {
 
         let names = names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         let reason = format!(
-            "the disk is full on {names}, so the group cannot store the message; free some space there"
+            "the disk is full on {names}, so the group cannot store the {content}; free some space there"
         );
         Err(api::refused(Code::ResourceExhausted, reason))
     }

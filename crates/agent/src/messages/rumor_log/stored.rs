@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rangemap::RangeSet;
 use roundelay::{
     InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table,
-    host::limits::published_bytes,
+    host::limits::published_bytes, values::Value,
 };
 use roundelay_client::api::v1::{self, listen_request::Topics};
 use std::{
@@ -170,6 +170,11 @@ impl Stored {
             self.copies.add_copy(id, first.place(), entry.place());
         }
         is_copy
+    }
+
+    pub(super) fn merge_value(&mut self, value: Arc<Value>) {
+        self.values.merge(value);
+        self.values.trim();
     }
 
     /// Whether an entry has a value that is no longer the current one.
