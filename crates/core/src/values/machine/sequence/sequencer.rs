@@ -168,14 +168,14 @@ impl Values {
                 return true;
             }
 
-            // The latest batch may be committed, so this view commits it, too. Even if nothing is left of it, the members
+            // The latest batch may be committed, so this view commits it, too. Even if all tables have its values, the members
             // get a batch of this view. Otherwise a removed member could return with a later one than theirs, which was
             // decided before the changes and reads of this view.
+            //
+            // The batch stays whole. Gossip may have brought a value to this table after the levelling had sent it to the
+            // others, and then they have it only in the batch that this one replaces.
             Stage::Levelling(latest) if self.exchanges.is_level() => {
-                let mut values = latest.take().map(|batch| batch.values);
-                if let Some(values) = &mut values {
-                    values.retain(|it| self.table.lacks(&it.topic, it.version));
-                }
+                let values = latest.take().map(|batch| batch.values);
                 Proposal { values, ..Proposal::default() }
             }
 
