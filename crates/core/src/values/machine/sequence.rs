@@ -222,9 +222,7 @@ impl Values {
         }
 
         let Some(values) = values else { return };
-        if member.accepted == 1 {
-            requests.on_completed_batch(&values);
-        }
+        requests.on_batch(&values);
 
         let batch = Batch { group: member.group, round: member.last_round(), values };
         cx.emit(Event::Accepted(batch.clone()));

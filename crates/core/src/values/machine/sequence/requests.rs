@@ -139,8 +139,14 @@ impl Requests {
         self.reads.decided = submission.read;
     }
 
-    /// Finds the own changes in the batch that a new view takes over from an earlier one.
-    pub(super) fn on_completed_batch(&mut self, values: &[Arc<Value>]) {
+    /// Finds the open changes in a batch, which an earlier view has left, or which has an attempt through another member.
+    ///
+    /// They must not be submitted again, because the sequencer of a later view may have restarted and forgotten them.
+    pub(super) fn on_batch(&mut self, values: &[Arc<Value>]) {
+        if self.waiting.is_empty() && self.submission.is_none() {
+            return;
+        }
+
         let versions: BTreeMap<_, _> =
             values.iter().map(|it| (it.version.writer(), it.version)).collect();
         let outcome = |change: &Change| {
