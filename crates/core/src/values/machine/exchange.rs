@@ -294,7 +294,12 @@ impl Values {
         // taken part in each round since, so a value that it lacks was never confirmed.
         let has_witness =
             self.exchanges.is_complete || answers().any(|(_, answer)| answer.is_complete);
-        has_read_all && is_durable && (has_witness || self.missing.is_empty())
+        has_read_all && is_durable && (has_witness || self.has_source_for_missing())
+    }
+
+    /// Whether the latest batch has all missing values. It enters the table only after the exchange.
+    fn has_source_for_missing(&self) -> bool {
+        self.missing.iter().all(|(topic, version)| self.sequence.will_complete(topic, *version))
     }
 
     /// Whether this node has all values of a peer's table with this summary.

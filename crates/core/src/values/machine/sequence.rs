@@ -18,8 +18,9 @@ mod sequencer;
 
 use super::Values;
 use crate::{
+    gossip::Topic,
     id::NodeId,
-    values::{Batch, Cx, Event, Message, Outcome, Round, Step, Timer, Value},
+    values::{Batch, Cx, Event, Message, Outcome, Round, Step, Timer, Value, Version},
     view::View,
 };
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
@@ -93,6 +94,13 @@ impl Sequence {
     /// Whether an earlier view has had batches, and this one has not completed the last of them yet (K15).
     pub(super) fn is_incomplete(&self) -> bool {
         self.batch.is_some() && self.member.as_ref().is_some_and(|it| it.committed == 0)
+    }
+
+    /// Whether this member is the sequencer, and will commit this version or a later one after the levelling.
+    pub(super) fn will_complete(&self, topic: &Topic, version: Version) -> bool {
+        let sequencer = self.member.as_ref().and_then(|member| member.sequencer.as_ref());
+        let mut values = sequencer.into_iter().flat_map(Sequencer::values_to_complete);
+        values.any(|it| it.topic == *topic && it.version >= version)
     }
 
     /// Returns the members whose answers this one waits for.

@@ -56,6 +56,14 @@ impl Sequencer {
         }
     }
 
+    /// Returns the values of the latest batch, while the levelling delays its completion.
+    pub(super) fn values_to_complete(&self) -> &[Arc<Value>] {
+        match &self.stage {
+            Stage::Levelling(Some(latest)) => &latest.values,
+            _ => &[],
+        }
+    }
+
     fn silent(&self, keepers: &[NodeId]) -> Vec<NodeId> {
         let is_silent = |member: &NodeId| match &self.stage {
             Stage::Collecting(batches) => !batches.contains_key(member),
