@@ -7,6 +7,7 @@ use crate::{
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
+    format,
     sync::Arc,
 };
 use core::ops::Bound;
@@ -84,14 +85,20 @@ impl Table {
         prefix: &'a str,
         after: Option<&Topic>,
     ) -> impl Iterator<Item = &'a Arc<Value>> + use<'a> {
-        let start = match (Topic::new(prefix), after) {
-            (Some(first), after) if after < Some(&first) => Bound::Included(first),
-            (_, after) => after.cloned().map_or(Bound::Unbounded, Bound::Excluded),
+        // The default topic sorts before all others, whatever its text is. Of those that extend it, the first adds a space.
+        let default = self.get(&Topic::default());
+        let default = default.filter(|it| after.is_none() && it.topic.as_str().starts_with(prefix));
+        let first = match Topic::new(prefix) {
+            Some(first) if first.is_default() => Topic::new(&format!("{prefix} ")),
+            first => first,
         };
+
+        let after = after.cloned().unwrap_or_default();
+        let start = first.filter(|it| after < *it).map_or(Bound::Excluded(after), Bound::Included);
 
         let later = self.numbers.range((start, Bound::Unbounded));
         let found = later.take_while(move |(topic, _)| topic.as_str().starts_with(prefix));
-        found.map(|(_, number)| &self.changes[number])
+        default.into_iter().chain(found.map(|(_, number)| &self.changes[number]))
     }
 
     /// Returns the values and removals that have changed after this number, with their numbers.
