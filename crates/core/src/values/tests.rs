@@ -1,6 +1,8 @@
 //! Step tests of the rules. The simulator checks whole stacks (`sim/src/run/values`).
 
 mod exchanges;
+mod model;
+mod sequence;
 
 use super::*;
 use crate::{
