@@ -198,6 +198,7 @@ test-arm64:                          ## an emulated arm64 agent in a group of na
 
 model:                               ## all states of small groups, with their counts
 	$(call run_tests,--test simulator) model --include-ignored --nocapture
+	$(call run_tests,--lib) values::tests::model --include-ignored --nocapture
 
 fix: python-if-possible              ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
