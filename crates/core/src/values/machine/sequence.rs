@@ -1,8 +1,8 @@
 //! Puts the confirmed changes of all members into one order (K14 to K17).
 //!
 //! The first member of a view that keeps values is its *sequencer*. It decides the changes that the members submit, and
-//! proposes them as a batch. The batch is committed once all members have accepted it, and a majority has saved it. Only
-//! then do its values enter any table, so gossip spreads no change that could still fail.
+//! proposes them as a batch. The batch is committed once all members have saved it. Only then do its values enter any
+//! table, so gossip spreads no change that could still fail.
 //!
 //! | part | job |
 //! | --- | --- |
@@ -54,8 +54,6 @@ struct Member {
     view: u64,
     id: NodeId,
     incarnation: u64,
-    /// The size of the view.
-    size: usize,
     /// The members in their order, apart from those that are known to keep no values.
     keepers: Vec<NodeId>,
     /// The last round that this member has accepted, its sender, and the last one that it has committed.
@@ -124,7 +122,6 @@ impl Sequence {
             view: view.number,
             id,
             incarnation: view.members.iter().find(|it| it.id == id).map_or(0, |it| it.incarnation),
-            size: view.len(),
             keepers: view.members.iter().map(|it| it.id).collect(),
             accepted: 0,
             proposer: id,

@@ -85,13 +85,11 @@ impl Sequencer {
 impl Proposal {
     /// Whether the round may take effect (K14).
     ///
-    /// The next view may have any one of these members, and views carry no values. So all members have to accept the batch.
-    /// After a power failure, the group continues with any majority, and one of its disks has to have the batch. If too few
-    /// members keep values for that, all of those have to save it.
-    fn is_accepted(&self, keepers: &[NodeId], members: usize) -> bool {
-        let disks = self.accepted.values().filter(|is_saved| **is_saved).count();
-        let is_durable = 2 * disks > members || disks == keepers.len();
-        is_durable && keepers.iter().all(|it| self.accepted.contains_key(it))
+    /// Views carry no values, and do not wait for them. Suppose A and B save a batch, and C lacks it or restarts without it.
+    /// D replaces A, and B fails before the levelling. C and D are a majority, and know nothing of the batch. So all members
+    /// have to save it.
+    fn is_accepted(&self, keepers: &[NodeId]) -> bool {
+        keepers.iter().all(|it| self.accepted.get(it) == Some(&true))
     }
 }
 
@@ -187,7 +185,7 @@ impl Values {
                 Proposal { values, ..Proposal::default() }
             }
 
-            Stage::Proposing(proposal) if proposal.is_accepted(&member.keepers, member.size) => {
+            Stage::Proposing(proposal) if proposal.is_accepted(&member.keepers) => {
                 sequencer.stage = Stage::Idle;
                 let commit = Step::Commit(sequencer.round);
                 for keeper in member.keepers.clone() {
