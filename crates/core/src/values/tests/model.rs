@@ -107,6 +107,12 @@ fn two_failures() -> Vec<Vec<Action>> {
     vec![vec![write(A)], vec![view([B, C, D])], vec![view([C, D]), Read(D)]]
 }
 
+/// Of the first view, only the disk of C remains.
+fn single_survivor() -> Vec<Vec<Action>> {
+    let failures = vec![Isolate(A), Isolate(B), Restart(C), view([B, C, D]), view([C, D]), Read(D)];
+    vec![vec![write(A)], failures]
+}
+
 fn power_failure() -> Vec<Vec<Action>> {
     vec![vec![write(A)], vec![Isolate(A), Restart(B), Restart(C), view([B, C]), Read(C)]]
 }
@@ -135,6 +141,11 @@ fn returning_sequencer_undoes_nothing() {
 #[test]
 fn change_survives_two_failures_in_a_row() {
     exhaust(&two_failures(), 0);
+}
+
+#[test]
+fn change_survives_on_any_one_disk() {
+    exhaust(&single_survivor(), 1);
 }
 
 #[test]
@@ -182,24 +193,7 @@ fn majority_of_members_is_not_enough() {
     assert_eq!(find_violation(Some(Plant::Majority), &two_failures(), 0), Violation::Stale);
 }
 
-/// The saves of both B and C have to be late.
 #[test]
-#[ignore = "a long model (make model)"]
 fn change_is_lost_without_the_wait_for_disks() {
-    assert_eq!(find_violation(Some(Plant::EarlySave), &power_failure(), 2), Violation::Stale);
-}
-
-#[test]
-fn change_is_lost_without_the_latest_batch() {
-    assert_eq!(find_violation(Some(Plant::NoCompletion), &power_failure(), 1), Violation::Stale);
-}
-
-/// This is the limit of the guarantee: A and B have the only saved copies, and both fail before any view has read them.
-#[test]
-fn change_is_lost_if_all_its_copies_fail_before_the_next_commit() {
-    let script = [
-        vec![write(A)],
-        vec![Isolate(A), Isolate(B), Restart(C), view([B, C, D]), view([C, D]), Read(D)],
-    ];
-    assert_eq!(find_violation(None, &script, 1), Violation::Stale);
+    assert_eq!(find_violation(Some(Plant::EarlySave), &single_survivor(), 1), Violation::Stale);
 }

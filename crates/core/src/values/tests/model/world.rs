@@ -98,8 +98,6 @@ pub(super) enum Plant {
     Majority,
     /// The disks report a batch before they have it.
     EarlySave,
-    /// The members tell a new sequencer no batch.
-    NoCompletion,
 }
 
 impl World {
@@ -175,18 +173,14 @@ impl World {
 
     /// Whether the confirmed changes have to survive a next view of these nodes.
     ///
-    /// It has a majority of the last view. Views do not wait for values, so it also has to overlap each one since the last
-    /// commit: in a majority of the disks, or in a member that has not restarted.
+    /// It has a majority of the last view. Views do not wait for values, so it also needs one member of each view since the
+    /// last commit.
     pub(super) fn may_follow(&self, nodes: &[usize]) -> bool {
-        let stays = |seat: &&Seat| nodes.contains(&seat.node);
-        let has_majority = |view: &[Seat]| 2 * view.iter().filter(stays).count() > view.len();
-        let has_memory = |view: &[Seat]| {
-            view.iter().filter(stays).any(|it| it.instance == self.nodes[it.node].instance)
-        };
+        let staying = |view: &[Seat]| view.iter().filter(|it| nodes.contains(&it.node)).count();
+        let last = self.views.last().unwrap();
 
         let mut recent = self.views[self.settled as usize - 1..].iter();
-        has_majority(self.views.last().unwrap())
-            && recent.all(|it| has_majority(it) || has_memory(it))
+        2 * staying(last) > last.len() && recent.all(|view| staying(view) > 0)
     }
 
     // ---- Clients ----
@@ -369,9 +363,8 @@ impl World {
         if let Message::Sequence { view, step } = &mut message {
             match (&*step, self.plant) {
                 (Step::Commit(_), _) => self.settled = self.settled.max(*view),
-                (Step::Collected(_), Some(Plant::NoCompletion)) => *step = Step::Collected(None),
                 (&Step::Propose { round, .. }, Some(Plant::Majority)) if (*view, to) == (1, 2) => {
-                    *step = Step::Accept { round, is_saved: false };
+                    *step = Step::Accept { round, is_saved: true };
                     (from, to) = (to, from);
                 }
                 _ => {}
