@@ -131,9 +131,10 @@ impl Sequence {
         });
 
         let admission = |it: &Member| (it.group, it.incarnation);
-        let has_stayed = self.member.as_ref().map(admission) == member.as_ref().map(admission);
+        let next = member.as_ref().map(admission);
+        let has_left = self.member.as_ref().is_some_and(|it| Some(admission(it)) != next);
         self.member = member;
-        self.requests.on_view(has_stayed, cx);
+        self.requests.on_view(has_left, cx);
 
         // The last batch may be confirmed, and yet be in no table of this view. So it cannot wait for the next request.
         if self.batch.is_some() {

@@ -11,7 +11,7 @@ use core::mem;
 /// The open requests of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(in crate::values::machine) struct Requests {
-    waiting: BTreeMap<Ticket, Waiting>,
+    waiting: BTreeMap<Ticket, Change>,
     /// The submission that no round has included yet, and the number of submissions in this view.
     submission: Option<Submission>,
     submissions: u64,
@@ -19,13 +19,6 @@ pub(in crate::values::machine) struct Requests {
     decided: BTreeMap<Ticket, Outcome>,
     reads: Reads,
     needs_round: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Waiting {
-    change: Change,
-    /// Whether the sequencer of an earlier view may have it.
-    was_submitted: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -47,7 +40,7 @@ struct Reads {
 
 impl Requests {
     pub(in crate::values::machine) fn change(&mut self, ticket: Ticket, change: Change) {
-        self.waiting.insert(ticket, Waiting { change, was_submitted: false });
+        self.waiting.insert(ticket, change);
     }
 
     pub(in crate::values::machine) fn read(&mut self, ticket: Ticket) {
@@ -74,19 +67,18 @@ impl Requests {
     /// Takes the requests back from the sequencer of the view that has ended (K16).
     ///
     /// A member that stays has seen each batch that was committed, and sees the one that the next view completes. So it
-    /// can submit all other changes again, and its own last batch is certain to be committed. Any other node cannot know.
-    pub(super) fn on_view(&mut self, has_stayed: bool, cx: &mut Cx<'_>) {
+    /// can submit all other changes again, and its own last batch is certain to be committed. A node that has left misses
+    /// batches, which may have an attempt through another member.
+    pub(super) fn on_view(&mut self, has_left: bool, cx: &mut Cx<'_>) {
         self.submissions = 0;
         if let Some(Submission { changes, tickets, .. }) = self.submission.take() {
-            let open = changes.into_iter().zip(tickets).filter_map(|(change, ticket)| {
-                Some((ticket?, Waiting { change, was_submitted: true }))
-            });
-            self.waiting.extend(open);
+            let open = tickets.into_iter().zip(changes);
+            self.waiting.extend(open.filter_map(|(ticket, change)| Some((ticket?, change))));
         }
 
-        if !has_stayed {
-            let submitted = self.waiting.extract_if(.., |_, it| it.was_submitted).map(|it| it.0);
-            for ticket in submitted.chain(mem::take(&mut self.decided).into_keys()) {
+        if has_left {
+            let waiting = mem::take(&mut self.waiting).into_keys();
+            for ticket in waiting.chain(mem::take(&mut self.decided).into_keys()) {
                 cx.emit(Event::Decided { ticket, outcome: Outcome::Unknown });
             }
             self.reads.decided = self.reads.reported;
@@ -107,7 +99,7 @@ impl Requests {
         let mut bytes = 0;
         while bytes < BYTES_MAX
             && next.changes.len() < CHANGES_MAX
-            && let Some((ticket, Waiting { change, .. })) = self.waiting.pop_first()
+            && let Some((ticket, change)) = self.waiting.pop_first()
         {
             bytes += change.value.size();
             next.changes.push(change);
@@ -153,9 +145,8 @@ impl Requests {
             versions.get(&change.id()).map(|&version| Outcome::Done { version, had_value: true })
         };
 
-        let waiting = self.waiting.extract_if(.., |_, it| outcome(&it.change).is_some());
-        self.decided
-            .extend(waiting.filter_map(|(ticket, it)| Some((ticket, outcome(&it.change)?))));
+        let waiting = self.waiting.extract_if(.., |_, it| outcome(it).is_some());
+        self.decided.extend(waiting.filter_map(|(ticket, it)| Some((ticket, outcome(&it)?))));
 
         if let Some(Submission { changes, tickets, .. }) = &mut self.submission {
             for (change, ticket) in changes.iter().zip(tickets) {
