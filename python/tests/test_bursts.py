@@ -244,9 +244,7 @@ def test_call_that_was_queued_for_long_waits_for_an_agent_that_restarts(
         await calls
 
     later = SimpleNamespace(monotonic=lambda: time.monotonic() + 7200)
-    # The first call needs no status after this answer.
-    answer = {"Values": {"is_exchanged": True}}.get(method, {})
-    fake.methods[method] = lambda *call: gate(*call) | answer
+    fake.methods[method] = gate
     monkeypatch.setenv("ROUNDELAY_LOCK", lock)
     monkeypatch.setattr(_calls, "ADVICE_AFTER", 3600)
     monkeypatch.setattr(_turns, "UNDER_WAY_MAX", 1)

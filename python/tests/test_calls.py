@@ -157,13 +157,13 @@ def test_timeout_of_zero_makes_one_attempt(fake: FakeAgent, caplog: pytest.LogCa
 
     fake.methods["Values"] = lambda *_: {"catch_up": "CATCH_UP_RUNNING"}
     with pytest.raises(roundelay.Unavailable, match="caught up"):
-        roundelay.get("config", timeout=0)
+        roundelay.get("config", local=True, timeout=0)
 
     fake.methods["Values"] = lambda *_: {
         "catch_up": "CATCH_UP_RUNNING",
         "values": [{"message": {"payload": b"old"}}],
     }
-    assert roundelay.get("config", timeout=0).text == "old"
+    assert roundelay.get("config", local=True, timeout=0).text == "old"
     assert "out of date" in caplog.text
 
 

@@ -1,116 +1,98 @@
-"""A lock and its values begin and end together."""
+"""A holder that has lost its lock cannot change values."""
 
 import asyncio
-import os
+import json
 import queue
-import signal
 import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
-from types import SimpleNamespace
+from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
 
 import grpc
 import pytest
 
 import roundelay
 from fakes import FakeAgent, disconnect
-from processes import PROGRAM, ROOT, Machine, group, run, run_script, wait_until
-from roundelay import _api, _held, _lock, _turns, _writes, aio
+from processes import PROGRAM, Machine, Process, run_script, wait_until
+from roundelay import _api, _lock, aio
 
 HOUR = 3600 * 10**9
+AGENT = 0xA1
 Fields = dict[str, object]
 
 FORK = """
 import os, roundelay
+written, ended = os.pipe(), os.pipe()
 with roundelay.lock("a"):
-    roundelay.get("state")
     if os.fork() == 0:
-        roundelay.set("state", "child")
-        roundelay.get("state")
+        roundelay.set("state", "during the block")
+        os.write(written[1], b".")
+        os.read(ended[0], 1)
+        roundelay.set("state", "after it")
         os._exit(0)
-    assert os.wait()[1] == 0
-"""
-
-#: Each attempt reaches the agent too late.
-LATE_COMMAND = """
-import roundelay
-from roundelay import _api
-start = _api.start
-
-def late(connection, name, fields, limit):
-    if fields.get("deadline_ns"):
-        fields = {**fields, "deadline_ns": 1}
-    return start(connection, name, fields, limit)
-
-_api.start = late
-try:
-    roundelay.set("late", "v1")
-except roundelay.LockLost:
-    print("lost", roundelay.get("late"))
+    os.read(written[0], 1)
+os.write(ended[1], b".")
+assert os.wait()[1] == 0
 """
 
 
 class Store:
-    """Grants each lock for an hour, and records the calls for values."""
+    """Grants each lock for an hour, and records the changes of values."""
 
     def __init__(self, fake: FakeAgent) -> None:
-        self.start_ns = int(_lock.now()) * 10**9
-        self.run = 7
         self.events: dict[str, queue.Queue[Fields | None]] = {}
-        #: The deadline of each attempt to write, in hours.
-        self.deadlines: list[int | None] = []
+        self.requests: list[_api.Proto] = []
         #: Each of the next calls for values runs one of these first.
         self.faults: deque[Callable[[_api.Proto, grpc.ServicerContext], object]] = deque()
-        self.was_local = False
+        self._fences = count(1)
 
-        fake.methods |= {"Lock": self._grant, "Values": self._read, "Retain": self._write}
-        fake.methods |= {"Unlock": lambda *_: {}, "Detach": lambda *_: {}}
+        fake.methods |= {"Lock": self._grant, "Unlock": lambda *_: {}}
+        fake.methods |= {"Values": self._answer, "Retain": self._write}
 
-    def deadline(self, hours: int) -> Fields:
-        return {"deadline_ns": self.start_ns + hours * HOUR}
-
-    def renew(self, lock: roundelay.Lock, hours: int) -> None:
-        before = lock._deadline
-        self.events[lock.name].put({"renewed": self.deadline(hours)})
-        wait_until(lambda: lock._deadline != before)
+    def named(self) -> list[str]:
+        """Returns the names and fencing tokens of the grants of each attempt."""
+        assert all(it.under_lock == bool(it.grants) for it in self.requests)
+        return [" ".join(f"{grant.lock}{grant.fence}" for grant in it.grants) for it in self.requests]
 
     def lose(self, lock: roundelay.Lock) -> None:
         self.events[lock.name].put({"lost": {"reason": "broken"}})
         wait_until(lambda: not lock.held)
 
-    def local_reads(self, topic: str = "state") -> int:
-        """Reads a topic twice, and returns how often that needed no exchange."""
-        roundelay.get(topic)
-        first = self.was_local
-        asyncio.run(aio.get(topic))
-        return first + self.was_local
+    @contextmanager
+    def lost(self, name: str) -> Iterator[None]:
+        """Runs a block whose lock is lost."""
+        with suppress(roundelay.LockLost), roundelay.lock(name, on_lost=print) as lock:
+            self.lose(lock)
+            yield
 
     def _grant(self, request: _api.Proto, context: grpc.ServicerContext) -> Iterator[Fields]:
         events = self.events[request.lock] = queue.Queue()
         context.add_callback(lambda: events.put(None))
-        yield {"granted": self.deadline(1)}
+
+        deadline_ns = int(_lock.now() * 1e9) + HOUR
+        yield {"granted": {"agent": AGENT, "fence": next(self._fences), "deadline_ns": deadline_ns}}
         yield from iter(events.get, None)
 
-    def _read(self, request: _api.Proto, context: grpc.ServicerContext) -> Fields:
-        if self.faults:
-            self.faults.popleft()(request, context)
-        self.was_local = not request.under_lock or request.exchanged_by == self.run
-        return {} if self.was_local else {"is_exchanged": True, "exchanged_by": self.run}
-
     def _write(self, request: _api.Proto, context: grpc.ServicerContext) -> Fields:
-        hours = round((request.deadline_ns - self.start_ns) / HOUR)
-        self.deadlines.append(hours if request.deadline_ns else None)
+        self.requests.append(request)
+        return self._answer(request, context)
+
+    def _answer(self, request: _api.Proto, context: grpc.ServicerContext) -> Fields:
         if self.faults:
             self.faults.popleft()(request, context)
-        return {"exchanged_by": self.run}
+        return {}
 
 
-def expire(_request: _api.Proto, context: grpc.ServicerContext) -> None:
-    context.set_trailing_metadata([("roundelay-outcome", "refused")])
-    context.abort(grpc.StatusCode.ABORTED, "the lock has expired")
+def end(_request: _api.Proto, context: grpc.ServicerContext, outcome: str = "refused") -> None:
+    context.set_trailing_metadata([("roundelay-outcome", outcome)])
+    context.abort(grpc.StatusCode.ABORTED, "the lock has ended")
+
+
+def write() -> None:
+    roundelay.set("state", "v1")
 
 
 @pytest.fixture
@@ -118,179 +100,129 @@ def store(fake: FakeAgent) -> Store:
     return Store(fake)
 
 
-@pytest.fixture
-def _inherited(monkeypatch: pytest.MonkeyPatch, topic: str) -> None:
-    monkeypatch.setenv("ROUNDELAY_LOCK", topic)
-    monkeypatch.setenv("ROUNDELAY_FENCE", "5")
+def test_change_names_the_blocks_of_its_caller_or_else_all(store: Store) -> None:
+    def write_in_block() -> None:
+        with roundelay.lock("c"):
+            write()
+
+    with ThreadPoolExecutor() as threads, roundelay.lock("a"), roundelay.lock("b"):
+        roundelay.remove("state", local=True)
+        asyncio.run(aio.set("state", "v1"))
+        threads.submit(write).result()
+        threads.submit(write_in_block).result()
+    write()
+
+    assert store.named() == ["a1 b2", "a1 b2", "a1 b2", "c3", ""]
+    assert store.requests[0].grants[0].agent == AGENT
 
 
-def test_write_carries_the_earliest_deadline_of_its_thread(store: Store) -> None:
-    with roundelay.lock("a") as outer, roundelay.lock("b") as inner, ThreadPoolExecutor() as threads:
-        store.renew(outer, 2)
-        roundelay.set("state", "v1")
-        store.renew(inner, 3)
-        roundelay.remove("state")
-        asyncio.run(aio.set("state", "v2"))
-        threads.submit(roundelay.set, "state", "v3").result()
-    roundelay.set("state", "v4")
+def test_lost_lock_counts_until_its_block_ends_or_it_is_granted_anew(store: Store) -> None:
+    with store.lost("a"):
+        write()
+        with roundelay.lock("a"):
+            write()
+        write()
+    write()
 
-    assert store.deadlines == [1, 2, 2, None, None]
+    assert store.named() == ["a1", "a2", "a1", ""]
 
 
-def test_other_tasks_write_without_a_deadline(store: Store) -> None:
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_thread_that_outlives_its_block_is_bound_only_by_a_loss(store: Store, is_lost: bool) -> None:
+    has_ended = threading.Event()
+    thread = threading.Thread(target=lambda: has_ended.wait() and write())
+
+    with ThreadPoolExecutor(1) as pool:
+        with store.lost("a") if is_lost else roundelay.lock("a"):
+            thread.start()
+            pool.submit(print).result()
+        has_ended.set()
+        thread.join()
+        pool.submit(write).result()
+
+    assert store.named() == ["a1" if is_lost else "", ""]
+
+
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_task_that_outlives_its_block_is_bound_only_by_a_loss(store: Store, is_lost: bool) -> None:
+    async def write_late(has_ended: asyncio.Event) -> None:
+        await has_ended.wait()
+        await aio.set("state", "v1")
+        await asyncio.to_thread(write)
+
     async def main() -> None:
-        async with aio.lock("a"):
-            await aio.set("state", "v1")
-            await asyncio.create_task(aio.set("state", "v2"))
-            await asyncio.to_thread(roundelay.set, "state", "v3")
+        has_ended = asyncio.Event()
+        with suppress(roundelay.LockLost):
+            async with aio.lock("a", on_lost=print) as lock:
+                task = asyncio.create_task(write_late(has_ended))
+                if is_lost:
+                    await asyncio.to_thread(store.lose, lock)
+
+        has_ended.set()
+        await task
+        await asyncio.to_thread(write)
 
     asyncio.run(main())
-    assert store.deadlines == [1, None, None]
+    assert store.named() == (["a1", "a1", ""] if is_lost else ["", "", ""])
 
 
-def test_lock_at_another_agent_sets_no_deadline(store: Store, stack: ExitStack) -> None:
-    second = FakeAgent()
-    stack.callback(second.close)
-    Store(second)
+def test_owner_can_write_after_another_thread_has_left_its_block(store: Store, stack: ExitStack) -> None:
+    stack.enter_context(store.lost("a"))
+    with ThreadPoolExecutor() as threads:
+        threads.submit(stack.close).result()
 
-    with roundelay.lock("a", agent=second.address):
-        roundelay.set("state", "v1")
-    assert store.deadlines == [None]
-
-
-def test_lost_lock_counts_until_it_expires(store: Store, stack: ExitStack) -> None:
-    lock = stack.enter_context(roundelay.lock("a", on_lost=print))
-    store.lose(lock)
-    roundelay.set("state", "v1")
-    lock._deadline = _lock.now()
-    roundelay.set("state", "v2")
-
-    with pytest.raises(roundelay.LockLost):
-        stack.close()
-    assert store.deadlines == [1, None]
+    write()
+    assert store.named() == [""]
 
 
-def test_late_write_is_repeated_only_after_a_renewal(store: Store) -> None:
-    with roundelay.lock("a") as lock:
-        store.faults += [lambda *call: (store.renew(lock, 2), expire(*call)), expire]
-        with pytest.raises(roundelay.LockLost, match="expired"):
-            roundelay.set("state", "v1")
-    assert store.deadlines == [1, 2]
-
-
-def test_late_confirmation_is_an_unknown_outcome(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Only the writes see this clock, so the lock itself stays.
-    monkeypatch.setattr(_writes, "_lock", SimpleNamespace(now=lambda: _lock.now() + 5400))
-
-    with roundelay.lock("a") as lock:
-        with pytest.raises(roundelay.OutcomeUnknown, match="next holder"):
-            roundelay.set("state", "v1")
-
-        store.faults.append(lambda *_: store.renew(lock, 2))
-        roundelay.set("state", "v2")
-    assert store.deadlines == [1, 1]
-
-
-def test_late_repetition_has_an_unknown_outcome(store: Store) -> None:
-    store.faults += [disconnect, expire]
-    with roundelay.lock("a"), pytest.raises(roundelay.OutcomeUnknown):
-        roundelay.set("state", "v1")
-    assert store.deadlines == [1, 1]
-
-
-@pytest.mark.usefixtures("_inherited")
-def test_inherited_lock_keeps_its_highest_deadline(store: Store, fake: FakeAgent) -> None:
-    answers = iter([{}, store.deadline(1), store.deadline(2)])
-    fake.methods["Deadline"] = lambda *_: next(answers, {})
-    roundelay.set("state", "under an unknown lock")
-
-    store.faults += [expire, disconnect]
-    roundelay.set("state", "v1")
-    assert store.deadlines == [None, 1, 2, 2]
-
-
-@pytest.mark.usefixtures("_inherited")
-def test_queued_write_stays_under_a_lock_that_ends(
-    store: Store, fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def main() -> list[object]:
-        calls = asyncio.gather(aio.set("state", "v1"), aio.set("state", "v2"), return_exceptions=True)
-        await asyncio.sleep(0)
-        # The client begins its calls in order, so the second write is queued after this read.
-        await aio.get("state")
-        monkeypatch.delenv("ROUNDELAY_LOCK")
-        is_queued.set()
-        return await calls
-
-    def write(request: _api.Proto, context: grpc.ServicerContext) -> None:
-        requests.append((request.under_lock, request.deadline_ns))
-        is_queued.wait()
-        expire(request, context)
-
-    # The agent reports one deadline, which has passed, and then that the lock has ended.
-    answers = iter([{"deadline_ns": 1}])
-    requests = []
-    is_queued = threading.Event()
-    fake.methods |= {"Deadline": lambda *_: next(answers, {}), "Retain": write}
-    monkeypatch.setattr(_turns, "UNDER_WAY_MAX", 1)
-
-    assert isinstance(asyncio.run(main())[1], roundelay.LockLost)
-    assert requests[-1] == (True, 1)
-
-
-def test_forked_child_has_no_deadline_and_no_local_reads(store: Store) -> None:
+def test_forked_child_names_a_block_until_it_is_released(store: Store) -> None:
     run_script(FORK)
-    assert (store.deadlines, store.was_local) == ([None], False)
+    assert store.named() == ["a1", ""]
 
 
-def test_topic_is_exchanged_once_per_grant_and_run(store: Store) -> None:
+def test_change_names_the_inherited_grants(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ROUNDELAY_GRANTS", f"{AGENT:016x} 8 a\nnonsense\n{AGENT:016x} 9 b c")
+    write()
+    monkeypatch.setenv("ROUNDELAY_LOCK", "b c")
+    write()
     with roundelay.lock("a"):
-        assert [store.local_reads(), store.local_reads()] == [1, 2]
-        roundelay.values("state")
-        assert not store.was_local
-        roundelay.set("written", "v1")
-        assert store.local_reads("written") == 2
+        write()
 
-        with roundelay.lock("b"):
-            assert store.local_reads() == 1
-        store.run += 1
-        assert store.local_reads() == 1
+    assert store.named() == ["", "a8 b c9", "a1 b c9"]
 
 
-def test_exchange_that_began_before_a_grant_does_not_count(store: Store) -> None:
-    with roundelay.lock("a"):
-        store.faults.append(lambda *_: roundelay.acquire("b", ttl=60))
-        assert store.local_reads() == 0
+def test_refusal_is_final(store: Store) -> None:
+    store.faults.append(end)
+    with roundelay.lock("a"), pytest.raises(roundelay.LockLost, match="has ended"):
+        write()
+    assert store.named() == ["a1"]
 
 
-@pytest.mark.parametrize("options", [{"shared": True}, {"permits": 2}])
-def test_reads_are_exchanged_beside_other_holders(store: Store, options: Fields) -> None:
-    with roundelay.lock("a"), roundelay.lock("b", **options):
-        assert store.local_reads() == 0
+@pytest.mark.parametrize("faults", [[disconnect, end], [lambda *call: end(*call, "unknown")]])
+def test_change_that_may_have_been_made_stays_unknown(
+    store: Store, faults: list[Callable[..., None]]
+) -> None:
+    store.faults += faults
+    before_ns = _lock.now() * 1e9
+    with roundelay.lock("a"), pytest.raises(roundelay.OutcomeUnknown):
+        write()
+
+    (began_ns,) = {it.began_ns for it in store.requests}
+    assert (len(store.requests), began_ns > before_ns) == (len(faults), True)
 
 
-@pytest.mark.usefixtures("_inherited")
-def test_reads_are_exchanged_under_an_inherited_lock(store: Store) -> None:
-    with roundelay.lock("a"):
-        assert store.local_reads() == 0
+def test_orderly_end_of_a_block_does_not_fail_another_thread(store: Store) -> None:
+    has_ended = threading.Event()
+    store.faults.append(lambda *call: has_ended.wait() and end(*call))
 
+    with ThreadPoolExecutor() as threads:
+        with roundelay.lock("a"):
+            writing = threads.submit(write)
+            wait_until(lambda: store.requests)
+        has_ended.set()
+        writing.result()
 
-def test_loss_ends_local_reads(store: Store, stack: ExitStack) -> None:
-    with roundelay.lock("a"):
-        inner = stack.enter_context(roundelay.lock("b", on_lost=print))
-        roundelay.get("state")
-        store.lose(inner)
-        assert store.local_reads() == 0
-
-        with pytest.raises(roundelay.LockLost):
-            stack.close()
-        assert store.local_reads() == 1
-
-
-def test_table_of_exchanges_is_bounded(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_held, "EXCHANGES_MAX", 2)
-    with roundelay.lock("a"):
-        assert [store.local_reads(topic) for topic in "abca"] == [1, 1, 0, 2]
+    assert store.named() == ["a1", ""]
 
 
 @pytest.mark.parametrize("call", [roundelay.get, roundelay.remove])
@@ -302,20 +234,24 @@ def test_holder_waits_for_an_absent_agent(store: Store, fake: FakeAgent, call: C
         call("state")
 
 
-def test_second_read_needs_no_other_member() -> None:
-    with group(2) as (other, own), roundelay.lock("state", ttl=600, agent=own.address):
-        roundelay.set("state", "v1", agent=own.address)
-        other.send_signal(signal.SIGSTOP)
-        os.waitpid(other.pid, os.WUNTRACED)
-
-        assert roundelay.get("state", agent=own.address).text == "v1"
-        other.send_signal(signal.SIGCONT)
-
-
-def test_next_holder_reads_what_a_broken_one_saves(
+def test_broken_holder_saves_its_state_but_cannot_overwrite_the_next_one(
     local: Machine, remote: str, topic: str, stack: ExitStack
 ) -> None:
+    has_successor = threading.Event()
+    errors = []
+
+    def write_late() -> None:
+        has_successor.wait()
+        for is_local in (False, True):
+            try:
+                roundelay.set(topic, "late", local=is_local)
+            except roundelay.Error as error:
+                errors.append(type(error))
+
     lock = stack.enter_context(roundelay.lock(topic, ttl=600, on_lost=print))
+    thread = threading.Thread(target=write_late, daemon=True)
+    thread.start()
+
     roundelay.break_lock(topic, agent=remote)
     wait_until(lambda: not lock.held)
     roundelay.set(topic, "saved")
@@ -324,9 +260,28 @@ def test_next_holder_reads_what_a_broken_one_saves(
 
     with roundelay.lock(topic, agent=remote):
         assert roundelay.get(topic, agent=remote).text == "saved"
+        roundelay.set(topic, "next", agent=remote)
+    has_successor.set()
+    thread.join()
+
+    assert (errors, roundelay.get(topic).text) == ([roundelay.LockLost] * 2, "next")
+    roundelay.set(topic, "after the block")
 
 
 @pytest.mark.usefixtures("other")
-def test_agent_refuses_the_late_write_of_a_command(topic: str) -> None:
-    command = [PROGRAM, "lock", topic, "--", sys.executable, "-c", LATE_COMMAND]
-    assert run(*command, PYTHONPATH=str(ROOT / "python/src")) == "lost None\n"
+def test_program_cannot_write_with_the_grant_of_a_broken_command(
+    topic: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    script = "import json, os, time; print(json.dumps(dict(os.environ)), flush=True); time.sleep(600)"
+    with Process(PROGRAM, "lock", topic, "--", sys.executable, "-c", script) as command:
+        inherited = json.loads(command.wait_for("ROUNDELAY_GRANTS"))
+        for name in ("ROUNDELAY_LOCK", "ROUNDELAY_GRANTS"):
+            monkeypatch.setenv(name, inherited[name])
+
+        roundelay.set(topic, "in time")
+        roundelay.break_lock(topic)
+        command.wait()
+
+    with pytest.raises(roundelay.LockLost):
+        roundelay.set(topic, "late")
+    assert roundelay.get(topic).text == "in time"

@@ -115,9 +115,12 @@ class Walk:
             with pytest.raises(roundelay.Refused, match="majority"):
                 take_lock(1)
 
+            with pytest.raises(roundelay.Unavailable, match="majority"):
+                roundelay.get("config", timeout=2)
+
             self.caplog.clear()
-            roundelay.publish("config", "still", retain=True)
-            assert roundelay.get("config").text == "still"
+            roundelay.publish("config", "still", retain=True, local=True)
+            assert roundelay.get("config", local=True).text == "still"
             assert "cannot reach a majority" in self.caplog.text
 
             sent = pool.submit(roundelay.send, "late", timeout=120)

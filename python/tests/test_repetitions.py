@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import grpc
 import pytest
@@ -23,7 +23,14 @@ class Relay(grpc.GenericRpcHandler):
 
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
         def relay(request: bytes, context: grpc.ServicerContext) -> bytes:
-            answer = self.channel.unary_unary(details.method)(request, wait_for_ready=True)
+            try:
+                answer = self.channel.unary_unary(details.method)(request, wait_for_ready=True)
+            except grpc.RpcError as failed:
+                # The client repeats a call that the agent cannot serve yet.
+                self.writes += failed.code() != grpc.StatusCode.UNAVAILABLE
+                context.set_trailing_metadata(failed.trailing_metadata())
+                context.abort(failed.code(), failed.details())
+
             if not details.method.endswith("Status"):
                 self.writes += 1
                 if self.writes == 1:
@@ -65,6 +72,27 @@ def test_client_repeats_a_message_after_a_restart(
             assert not asyncio.run(aio.publish(topic, "once", timeout=timeout, agent=agent)).repeated
         roundelay.publish(topic, "next")
         assert [rumors.get(60).text, rumors.get(60).text] == ["once", "next"]
+
+
+def test_swap_keeps_its_success_after_a_lost_answer(local: Machine, remote: str, topic: str) -> None:
+    first = roundelay.set(topic, "v1").version
+    with lossy(local, lambda: roundelay.set(topic, "v3", agent=remote)) as agent:
+        second = roundelay.set(topic, "v2", if_version=first, agent=agent).version
+
+    current = roundelay.get(topic)
+    assert current.text == "v3"
+    assert second not in (None, first, current.version)
+
+
+def test_swap_is_no_conflict_after_a_restart(local: Machine, remote: str, topic: str) -> None:
+    def overwrite_and_restart() -> None:
+        roundelay.set(topic, "v2", agent=remote)
+        local.stop()
+        local.start()
+
+    with lossy(local, overwrite_and_restart) as agent, suppress(roundelay.OutcomeUnknown):
+        roundelay.set(topic, "v1", if_absent=True, agent=agent)
+    assert roundelay.get(topic).text == "v2"
 
 
 def test_id_lets_a_program_repeat_a_message(local: Machine, remote: str, topic: str) -> None:

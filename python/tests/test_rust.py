@@ -120,8 +120,8 @@ def public_fields(result: type) -> set[str]:
 
 
 def test_both_have_the_same_calls() -> None:
-    # In Python, these are the options `agent`, `timeout`, `every` and `schedule`.
-    options = {"connect", "connect_to", "with_timeout", "job"}
+    # In Python, these are the options `agent`, `timeout`, `local`, `every` and `schedule`.
+    options = {"connect", "connect_to", "with_timeout", "local", "job"}
     assert set(rust_methods("Client")) - options == set(calls_of(roundelay))
 
 
@@ -134,6 +134,12 @@ def test_both_have_the_same_options(call: str) -> None:
     if call == "publish":
         # This is another way to call `set`.
         rust.add("retain")
+    if call in ("get", "values", "set", "remove", "publish"):
+        # Rust has `Client::local`.
+        rust.add("local")
+    if call == "remove":
+        # Rust has one builder for all changes, but an absent value cannot be removed.
+        rust.remove("if_absent")
 
     assert rust == set(calls_of(roundelay)[call])
 

@@ -38,7 +38,7 @@ def test_stray_does_not_deny_a_job(stray: FakeAgent) -> None:
 def test_stray_does_not_deny_a_value(stray: FakeAgent) -> None:
     stray.methods["Values"] = lambda *_: {"doubt": {"reason": "REASON_STRAY"}}
     with pytest.raises(roundelay.Unavailable, match=WARNING):
-        roundelay.get("config", timeout=1)
+        roundelay.get("config", local=True, timeout=1)
 
 
 @pytest.mark.parametrize("once", [True, False])

@@ -1,21 +1,28 @@
 """Topics have a current value, and subscriptions cover several topics."""
 
 import asyncio
-import signal
+import json
+import pickle
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+import grpc
 import pytest
 
 import roundelay
+from fakes import FakeAgent, disconnect, refuse
 from processes import PROGRAM, Machine, group, run, wait_until
-from roundelay import aio
+from roundelay import _api, aio
+
+VERSION = "0a" * 16
 
 
 def test_value_is_read_replaced_and_removed(local: Machine, remote: str, topic: str) -> None:
     assert roundelay.get(topic) is None
     roundelay.publish(topic, "v1", retain=True, agent=remote)
-    wait_until(lambda: roundelay.get(topic) is not None)
+    assert roundelay.get(topic).text == "v1"
+    wait_until(lambda: roundelay.get(topic, local=True) is not None)
 
     with roundelay.subscribe(topic) as rumors:
         first = rumors.get(60)
@@ -86,19 +93,104 @@ def test_command_continues_a_subscription_to_several_topics(local: Machine, topi
     assert run(PROGRAM, "subscribe", *reversed(topics), "--as=both", "--once", "--raw") == "a2"
 
 
-def test_lock_carries_values_to_other_threads() -> None:
+def test_only_local_calls_work_without_a_majority() -> None:
     # Of two members, only the first one can continue alone.
-    with group(2) as (other, own), ThreadPoolExecutor() as threads:
-        with roundelay.lock("state", agent=own.address):
-            roundelay.set("state", "v1", agent=own.address)
-            assert not roundelay.get("state", agent=own.address).may_be_old
-
-            other.send_signal(signal.SIGSTOP)
-            with pytest.raises(roundelay.Error):
-                threads.submit(roundelay.get, "unread", timeout=1, agent=own.address).result()
-            with pytest.raises(roundelay.Error):
-                threads.submit(roundelay.set, "state", "v2", timeout=1, agent=own.address).result()
-            other.send_signal(signal.SIGCONT)
-
+    with group(2) as (other, own):
+        roundelay.set("state", "v1", agent=own.address)
         other.kill()
-        wait_until(lambda: roundelay.get("state", agent=own.address).may_be_old)
+        other.wait()
+
+        for read in (roundelay.get, roundelay.values):
+            with pytest.raises(roundelay.Error):
+                read("state", timeout=1, agent=own.address)
+        with pytest.raises(roundelay.Error):
+            roundelay.set("other", "v1", timeout=1, agent=own.address)
+
+        assert roundelay.set("state", "v2", local=True, agent=own.address).version is None
+        wait_until(lambda: roundelay.get("state", local=True, agent=own.address).may_be_old)
+        assert [it.text for it in asyncio.run(aio.values("st*", local=True, agent=own.address))] == ["v2"]
+
+
+def test_condition_decides_whether_a_change_is_made(local: Machine, remote: str, topic: str) -> None:
+    def conflict(change: object) -> str | None:
+        with pytest.raises(roundelay.Conflict) as failed:
+            asyncio.run(change)
+        return pickle.loads(pickle.dumps(failed.value)).version
+
+    first = roundelay.set(topic, "v1", if_absent=True).version
+    assert conflict(aio.set(topic, "v2", if_absent=True, agent=remote)) == first
+    assert roundelay.get(topic, agent=remote).version == first
+
+    second = roundelay.publish(topic, "v2", retain=True, if_version=first).version
+    assert conflict(aio.publish(topic, "v3", retain=True, if_version=first)) == second != first
+    assert conflict(aio.remove(topic, if_version=first)) == second
+    assert [(it.text, it.version) for it in roundelay.values(topic)] == [("v2", second)]
+
+    assert roundelay.remove(topic, if_version=second).version is None
+    assert conflict(aio.set(topic, "v3", if_version=second)) is None
+
+
+@pytest.mark.usefixtures("other")
+def test_commands_and_subscribers_have_the_same_versions(topic: str) -> None:
+    first = roundelay.set(topic, "v1").version
+    answer = run(PROGRAM, "set", topic, "v2", "--if-version", first, "--output=json")
+
+    with roundelay.subscribe(topic) as rumors:
+        assert rumors.get(60).version == json.loads(answer)["version"]
+
+
+def test_swaps_count_exactly(local: Machine, remote: str, topic: str) -> None:
+    def increment(agent: str) -> None:
+        while True:
+            count = roundelay.get(topic, agent=agent)
+            with suppress(roundelay.Conflict):
+                roundelay.set(topic, str(int(count.text) + 1), if_version=count.version, agent=agent)
+                return
+
+    roundelay.set(topic, "0")
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(increment, [local.address, remote] * 20))
+    assert roundelay.get(topic).text == "40"
+
+
+def report_conflict(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+    context.set_trailing_metadata([("roundelay-outcome", "refused"), ("roundelay-conflict", VERSION)])
+    context.abort(grpc.StatusCode.FAILED_PRECONDITION, "the value has changed")
+
+
+def cannot_tell(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+    context.set_trailing_metadata([("roundelay-outcome", "unknown")])
+    context.abort(grpc.StatusCode.OUT_OF_RANGE, "the agent cannot tell")
+
+
+@pytest.mark.parametrize(
+    ("last", "error"), [(report_conflict, roundelay.Conflict), (cannot_tell, roundelay.OutcomeUnknown)]
+)
+def test_only_the_agent_settles_a_lost_answer(fake: FakeAgent, last: object, error: type[Exception]) -> None:
+    requests = []
+    answers = iter([disconnect, refuse, last])
+    fake.methods["Retain"] = lambda *call: requests.append(call[0]) or next(answers)(*call)
+
+    with pytest.raises(error):
+        roundelay.set("state", "v1", if_absent=True)
+    ((_, began_ms),) = {(it.message.id.series, it.began_ms) for it in requests}
+    assert began_ms
+    assert [it.message.id.HasField("repetition") for it in requests] == [False, True, True]
+
+
+@pytest.mark.usefixtures("fake")
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"if_version": None}, "use if_absent"),
+        ({"if_version": 7}, "must be str"),
+        ({"if_version": ""}, "no version"),
+        ({"if_version": VERSION, "if_absent": True}, "contradict"),
+        ({"if_absent": True, "local": True}, "needs a majority"),
+        ({"if_absent": True, "retain": False}, "add retain"),
+        ({"local": True, "retain": False}, "add retain"),
+    ],
+)
+def test_invalid_condition_never_becomes_a_plain_write(options: dict[str, object], message: str) -> None:
+    with pytest.raises((TypeError, ValueError), match=message):
+        roundelay.publish("state", "v1", **{"retain": True} | options)

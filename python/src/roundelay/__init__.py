@@ -30,6 +30,7 @@ from ._blocking import (
 )
 from ._blocking import set as set
 from ._errors import (
+    Conflict,
     Error,
     JobWithheld,
     LockBroken,
@@ -53,6 +54,7 @@ from ._messages import Message, Receipt, Rumor
 
 # `set` is public, too. In this list, `import *` would replace the built-in type with it.
 __all__ = [
+    "Conflict",
     "Error",
     "Hold",
     "Holder",

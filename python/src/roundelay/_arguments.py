@@ -21,6 +21,13 @@ def check_count(name: str, count: object, bits: int = 32) -> None:
         raise ValueError(f"{name} is {count}, but must be at least 1 and below 2**{bits}")
 
 
+def check_flags(**flags: object) -> None:
+    """A text such as "false" would count as true."""
+    for name, flag in flags.items():
+        if not isinstance(flag, bool):
+            raise TypeError(f"{name} must be bool, not {type(flag).__name__}")
+
+
 def check_callback(name: str, function: object) -> None:
     if function and not callable(function):
         raise TypeError(f"{name} must be a function, not {type(function).__name__}")

@@ -25,6 +25,7 @@ from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
 from ._streams.rumors import Rumors, Topics
+from ._versions import ChangeOptions, IfVersion
 from ._writes import Audience, WriteOptions
 
 
@@ -159,6 +160,9 @@ def publish(
     payload: bytes | str,
     *,
     retain: bool = False,
+    local: bool = False,
+    if_version: IfVersion = ...,
+    if_absent: bool = False,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
@@ -167,52 +171,75 @@ def publish(
     """Publishes a message to every connected machine, and returns its sequence number at this agent.
 
     Args:
-        retain: Makes the message the value of its topic, which every machine keeps.
+        retain: Makes the message the value of its topic, which every machine keeps. `set` explains
+            `local`, `if_version` and `if_absent`.
         id: Readers get only the first message with this id on the topic, for as long as it is stored.
         wait: Returns once this many nodes have the message, or "all" that are alive. Raises `TooFewNodes`
             at the timeout.
     """
-    return run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent)))
+    change = ChangeOptions(local, if_version, if_absent)
+    return run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change))
 
 
-def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
-    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet.
+def get(
+    topic: str, *, local: bool = False, timeout: float | None = None, agent: _api.Address | None = None
+) -> Rumor | None:
+    """Returns the current value of a topic, or None. Raises `Unavailable` without a majority.
 
-    While this process holds a lock, the call sees each value that an earlier holder has set, or it fails.
+    With `local`, the agent answers alone. That needs no majority, but the value may be old.
     """
-    return run(_values.get(topic, timeout, agent))
+    return run(_values.get(topic, local, timeout, agent))
 
 
 def values(
-    pattern: str = "*", *, timeout: float | None = None, agent: _api.Address | None = None
+    pattern: str = "*",
+    *,
+    local: bool = False,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
 ) -> list[Rumor]:
     """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
-    return run(_values.read(pattern, True, timeout, agent))
+    return run(_values.read(pattern, True, local, timeout, agent))
 
 
 def set(
     topic: str,
     payload: bytes | str,
     *,
+    local: bool = False,
+    if_version: IfVersion = ...,
+    if_absent: bool = False,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Sets the value of a topic on every machine. It must not be empty. `publish` explains the options."""
-    return run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent)))
+    """Sets the value of a topic, and returns once a majority has saved it. It must not be empty.
+
+    After `OutcomeUnknown`, the change may have taken effect. `publish` explains the other options.
+
+    Args:
+        local: Returns once the agent has saved the value, and leaves the rest to gossip.
+        if_version: Raises `Conflict` unless the current value has this `version`.
+        if_absent: Raises `Conflict` if the topic has a value.
+    """
+    change = ChangeOptions(local, if_version, if_absent)
+    return run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent), change))
 
 
 def remove(
     topic: str,
     *,
+    local: bool = False,
+    if_version: IfVersion = ...,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Removes the value of a topic on every machine. `publish` explains the options."""
-    return run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent)))
+    """Removes the value of a topic on every machine. `set` explains the options."""
+    change = ChangeOptions(local, if_version)
+    return run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent), change))
 
 
 def subscribe(
@@ -388,6 +415,7 @@ class _LockContextManager:
         try:
             self._unwatch()
             if session.is_inherited():
+                session.leave_block()
                 return
 
             session.finish(error)

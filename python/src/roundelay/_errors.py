@@ -28,6 +28,14 @@ class Unavailable(Refused):
     """The agent cannot serve the request now, for example because it is not in its group. Try again later."""
 
 
+class Conflict(Refused):
+    """The condition of a change does not hold. `version` is the current one, or None if there is no value."""
+
+    def __init__(self, message: str, version: str | None = None) -> None:
+        super().__init__(message)
+        self.version = version
+
+
 class NotHeld(Refused):
     """The lock has no hold with this id. The hold was released, has expired, or never existed."""
 

@@ -1,169 +1,153 @@
-"""What the locks of this process mean for the values that it reads and changes.
+"""Finds the grants under which a change of a value begins. The agent refuses it if one of them has ended.
 
 Threads and signal handlers share this state without a mutex, so each change is one atomic operation.
 """
 
 import asyncio
+import mmap
 import os
+import re
 import threading
 from contextlib import suppress
-from dataclasses import dataclass
+from contextvars import ContextVar
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
-from . import _api, _calls, _lock
-from ._errors import Refused, Unavailable
-from ._io.steps import Steps
+from . import _lock
 from ._lock import Lock
 
-#: The most topics whose exchanges the client remembers.
-EXCHANGES_MAX = 1024
+
+class Grant(NamedTuple):
+    agent: int
+    lock: str
+    fence: int
 
 
-@dataclass
-class _Block:
-    """The work under one lock."""
+class Block:
+    """The `with` block of a lock. The thread or task that runs the block creates this."""
 
-    address: str
-    is_exclusive: bool
-    process: int
-    #: The task or thread that runs the block. None while the lock is being released.
-    owner: object
+    def __init__(self, lock: Lock) -> None:
+        self.grant = Grant(lock._agent, lock.name, lock.fence)
+        self._lock = lock
+        self._process = os.getpid()
+        self._owner = _current_owner()
+        self._earlier_threads = set(threading.enumerate())
+        #: Its only byte is set once the block no longer restricts any change.
+        self._is_void: bytearray | mmap.mmap = bytearray(1)
+
+        _around.set((*_blocks_around(), self))
+        _open[self] = None
+
+    def counts(self) -> bool:
+        """Whether the block is open, or has lost its lock."""
+        return not self._is_void[0]
+
+    def leave(self) -> None:
+        """Frees the caller from the block. After a loss, the work that the block has started stays bound."""
+        if self not in _open:
+            return
+
+        # The lock of a forked child is only a copy, so the child does not know how the block ends.
+        if self._process == os.getpid():
+            if self._lock._loss is not None:
+                self._bind_new_threads()
+            # Another task cannot change the context of the owner, which has to be free after the block, too.
+            if self._lock._loss is None or _current_owner() != self._owner:
+                self._is_void[0] = True
+
+        _around.set(tuple(block for block in _blocks_around() if block is not self))
+        _open.pop(self, None)
+        self._owner = None
+        self._earlier_threads = set()
+
+    def share_with_children(self) -> None:
+        """Lets forked children see the end of the block, which the agent forgets after a while."""
+        if isinstance(private := self._is_void, bytearray):
+            self._is_void = mmap.mmap(-1, 1)
+            # Another thread may have left the block just now.
+            if private[0]:
+                self._is_void[0] = True
+
+    def _bind_new_threads(self) -> None:
+        # A loss interrupts `join`, so these threads usually outlive the block. A thread inherits no context.
+        for thread in set(threading.enumerate()) - self._earlier_threads:
+            if thread is not threading.current_thread() and not _is_in_pool(thread):
+                _outlived.setdefault(thread, []).append(self)
 
 
-#: The locks of all threads, because the work of a block often runs in further threads or in a forked child.
-_blocks: dict[Lock, _Block] = {}
-#: The run of the agent that has made an exchange, by its address, the topic, and whether that is a pattern.
-_exchanges: dict[tuple[str, str, bool], int] = {}
-#: The latest known deadline of an inherited lock in nanoseconds, by its agent, name and fencing token.
-_inherited_deadlines: dict[tuple[str, str, int], int] = {}
+#: The blocks of all threads in the order of their grants, because a block may pass work to any thread.
+_open: dict[Block, None] = {}
+#: The blocks that the caller runs, or within which its task has started.
+_around: ContextVar[tuple[Block, ...]] = ContextVar("around", default=())
+#: The blocks that have lost their locks, and during which a thread has started.
+_outlived: WeakKeyDictionary[threading.Thread, list[Block]] = WeakKeyDictionary()
 
 
 def is_under_lock() -> bool:
-    """Whether this process holds a lock, which then carries the values that it reads and changes."""
-    return bool(_blocks or os.environ.get("ROUNDELAY_LOCK"))
+    """Whether this process holds a lock. A lock outlives a restart of its agent, so calls wait for that."""
+    return bool(os.environ.get("ROUNDELAY_LOCK")) or any(block.counts() for block in _open.copy())
 
 
-def begin_block(lock: Lock, address: str, is_exclusive: bool) -> None:
-    """Notes a lock of the calling thread or task: after its grant, and before the application sees it."""
-    forget_exchanges()
-    _blocks[lock] = _Block(address, is_exclusive, os.getpid(), _current_owner())
+class Grants:
+    """The grants of a change that the calling thread or task begins now."""
+
+    def __init__(self) -> None:
+        self._began_ns = round(_lock.now() * 1e9)
+        self._inherited = _inherited_grants()
+        self._own = _blocks_around()
+        #: A caller without a block of its own may be working for any block.
+        self._others = [] if self._own else _blocks_of_process()
+
+    def fields(self) -> dict[str, object]:
+        """Returns the fields of a `RetainRequest`. A new grant of a lock replaces the older ones."""
+        grants = [*self._inherited, *(block.grant for block in (*self._own, *self._others))]
+        latest = {(grant.agent, grant.lock): grant._asdict() for grant in grants}
+        return {"under_lock": bool(latest), "grants": list(latest.values()), "began_ns": self._began_ns}
+
+    def drop_released(self) -> bool:
+        """Drops the blocks of other callers that have ended in order. Returns whether there were any."""
+        before = len(self._others)
+        self._others = [block for block in self._others if block.counts()]
+        return len(self._others) < before
 
 
-def end_block(lock: Lock) -> None:
-    if block := _blocks.get(lock):
-        block.owner = None
+def _blocks_around() -> list[Block]:
+    return [block for block in _around.get() if block.counts()]
 
 
-def forget_lock(lock: Lock) -> None:
-    if lock._loss is not None:
-        forget_exchanges()
-    _blocks.pop(lock, None)
+def _blocks_of_process() -> list[Block]:
+    # Suppose that a block is left meanwhile. It binds its threads first, so this order cannot miss it.
+    open_blocks = [block for block in _open.copy() if block.counts()]
+    outlived = _outlived.get(threading.current_thread(), []) if _outlived else []
+    return [*(block for block in outlived if block.counts()), *open_blocks]
 
 
-def forget_exchanges() -> None:
-    # Suppose that an exchange begins before a grant, and ends after it. It may have missed the last write of
-    # the previous holder. So the table is replaced and not cleared: that call still writes to the old one.
-    global _exchanges
-    _exchanges = {}
+def _inherited_grants() -> list[Grant]:
+    """Returns the grants of each `roundelay lock` around this program, outermost first."""
+    if not os.environ.get("ROUNDELAY_LOCK"):
+        return []
+
+    lines = re.findall(r"^([0-9a-f]{16}) ([0-9]{1,20}) (.+)$", os.environ.get("ROUNDELAY_GRANTS", ""), re.M)
+    return [Grant(int(agent, 16), name, int(fence)) for agent, fence, name in lines if int(fence) < 1 << 64]
 
 
-class Exchange:
-    """Tells a call that begins now whether its topic was exchanged since the latest grant.
-
-    Such an exchange has brought the agent the writes of all earlier holders. There is no other holder for as
-    long as each lock is exclusive and held, so that run of the agent can answer alone.
-    """
-
-    def __init__(self, address: str, topic: str, is_pattern: bool) -> None:
-        self._key = (address, topic, is_pattern)
-        self._table = _exchanges if _is_only_holder() else None
-
-    def made_by(self) -> int:
-        """Returns the id of the run of the agent, or 0 if the call needs an exchange."""
-        return self._table.get(self._key, 0) if self._table else 0
-
-    def note(self, answer: _api.Proto) -> None:
-        if self._table is None or not answer.exchanged_by:
-            return
-
-        # A full table keeps its entries, so a scan of many topics does not displace the configuration.
-        if len(self._table) < EXCHANGES_MAX or self._key in self._table:
-            self._table[self._key] = answer.exchanged_by
-
-
-class Expiry:
-    """The end of the locks under which the calling thread or task begins a write now."""
-
-    def __init__(self, address: str) -> None:
-        self._address = address
-        self._began_ns = _lock.now() * 1e9
-        self._inherited = _inherited_lock()
-        self._was_queued = False
-
-        # A forked child sees no renewals. A block around an event loop includes the tasks of that loop.
-        self._locks = [
-            lock
-            for lock, block in _blocks.copy().items()
-            if (block.address, block.process) == (address, os.getpid())
-            and block.owner in (_current_owner(), threading.get_ident())
-        ]
-
-    def note_queued(self) -> None:
-        self._was_queued = True
-
-    def earliest(self, limit: float | None) -> Steps[int]:
-        """Returns the earliest of their current deadlines in nanoseconds, or 0 if there is none."""
-        inherited = yield from self._inherited_deadline(limit)
-        known = [inherited, *(round(lock._deadline * 1e9) for lock in self._locks)]
-
-        # A write that begins after the end of a lock is not under that lock.
-        deadlines = [deadline for deadline in known if deadline > self._began_ns]
-        # Suppose that an inherited lock is renewed, and ends while this write is queued. The last known
-        # deadline may then be from before the write, which has nevertheless begun under the lock.
-        if inherited and self._was_queued:
-            deadlines.append(inherited)
-        return min(deadlines, default=0)
-
-    def _inherited_deadline(self, limit: float | None) -> Steps[int]:
-        if not self._inherited:
-            return 0
-
-        name, fence = self._inherited
-        try:
-            answer = yield from _calls.read(self._address, "Deadline", limit, {"lock": name, "fence": fence})
-        except Unavailable:
-            raise
-        except Refused:
-            # The environment may name a lock that cannot exist.
-            return 0
-
-        # The agent answers with 0 once the lock has ended.
-        key = (self._address, name, fence)
-        deadline: int = max(answer.deadline_ns, _inherited_deadlines.get(key, 0))
-        _inherited_deadlines[key] = deadline
-        return deadline
-
-
-def _is_only_holder() -> bool:
-    blocks = _blocks.copy()
-    if not blocks or os.environ.get("ROUNDELAY_LOCK"):
-        return False
-
-    return all(
-        block.is_exclusive and block.process == os.getpid() and not lock._is_overdue() and lock._loss is None
-        for lock, block in blocks.items()
-    )
-
-
-def _inherited_lock() -> tuple[str, int] | None:
-    """Returns the name and the fencing token of the `roundelay lock` that runs this program."""
-    name = os.environ.get("ROUNDELAY_LOCK")
-    fence = os.environ.get("ROUNDELAY_FENCE", "")
-    return (name, int(fence)) if name and fence.isdecimal() and int(fence) < 1 << 64 else None
+def _is_in_pool(thread: threading.Thread) -> bool:
+    """A pool starts its threads on demand, and they also run the work that comes after the block."""
+    module = getattr(getattr(thread, "_target", None), "__module__", None)
+    return module in ("concurrent.futures.thread", "multiprocessing.pool")
 
 
 def _current_owner() -> object:
-    """Returns the running task, or the id of the thread. A context variable would pass on to other tasks."""
+    """Returns the running task, or the id of the thread."""
     with suppress(RuntimeError):  # No event loop runs.
         if task := asyncio.current_task():
             return task
     return threading.get_ident()
+
+
+def _before_fork() -> None:
+    for block in _open.copy():
+        block.share_with_children()
+
+
+os.register_at_fork(before=_before_fork)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from . import _api, _calls, _held
+from . import _api, _calls
 from ._arguments import check_texts
 from ._calls import Deadline
 from ._errors import LockBroken, NotHeld, OutcomeUnknown
@@ -66,9 +66,7 @@ def acquire(options: LockOptions, agent: _api.Address | None) -> Steps[Hold]:
         yield from _calls.probe(address, answer_timeout(retry))
 
         limit = request.deadline.with_margin()
-        granted = yield from retry.ask("Detach", request.fields(), limit, _explained, advice)
-        _held.forget_exchanges()
-        return granted
+        return (yield from retry.ask("Detach", request.fields(), limit, _explained, advice))
 
     return _to_hold((yield from retry.run(attempt)))
 

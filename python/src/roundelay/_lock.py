@@ -45,6 +45,8 @@ class Lock:
         self.previous = run_in(due, "previous") if due else None
         self.scheduled = time_in(due, "scheduled_ms") if due else None
         self.attempt = due.attempt if due and due.attempt else None
+        #: Identifies the agent that has granted the lock.
+        self._agent: int = granted.agent
         #: Releases the lock. It is None while the agent is away.
         self._ticket: int | None = granted.ticket
         self._grace: float = max(granted.lease_ms * GRACE, granted.grace_ms) / 1e3

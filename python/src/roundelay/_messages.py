@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 from ._api import Proto
 from ._errors import Refused
+from ._versions import to_version
 
 #: The largest payload, in bytes. The agent does not read a larger request, so it cannot explain the limit.
 PAYLOAD_MAX = 64 << 20
@@ -41,6 +42,8 @@ class Rumor(_Content):
     """Whether it takes back a value that the group no longer has, as after a restore from a backup."""
     may_be_old: bool = field(default=False, compare=False, repr=False)
     """Set if the agent cannot vouch for the value: its group may have a newer one."""
+    version: str | None = field(default=None, compare=False, repr=False)
+    """For a value, the opaque text that `if_version` takes."""
 
 
 @dataclass(frozen=True)
@@ -64,6 +67,8 @@ class Receipt(int):
     """Whether the topic has a value, which a message without `retain` leaves unchanged."""
     reached: int | None = None
     """With `wait`, the number of nodes that have confirmed the message."""
+    version: str | None = None
+    """The version of the value that the call has set, unless it was local."""
 
     def __reduce__(self) -> tuple[type[int], tuple[int]]:
         """Makes a copy or a pickle a plain number, which a program without this package can read."""
@@ -82,6 +87,7 @@ def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
         removed=rumor.removed,
         reset=rumor.reverted,
         may_be_old=rumor.may_be_old,
+        version=None if rumor.removed else to_version(rumor.version),
     )
 
 

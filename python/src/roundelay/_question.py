@@ -23,28 +23,34 @@ class Question:
         with _calls.harmless(self.address):
             return (yield from self._retry.ask(method, fields or {}, self.deadline.after_loss().limit()))
 
-    def repeat(self, kind: Hashable, attempt: Callable[[], Steps[T]], under_lock: bool = False) -> Steps[T]:
+    def repeat(
+        self,
+        kind: Hashable,
+        attempt: Callable[[], Steps[T]],
+        awaited: Awaited = Awaited.ANSWER,
+        under_lock: bool = False,
+    ) -> Steps[T]:
         """Waits for a turn, and repeats an attempt that raises `Unavailable`, or that finds no agent.
 
-        Without a timeout, it does so for `SETTLE_TIMEOUT` seconds, or under a lock as long as for a restart.
-        A question that was queued also waits for a restart of the agent.
+        Without a timeout, it does so for `SETTLE_TIMEOUT` seconds. It waits as long as for a restart under a
+        lock, or if it needs the members. A question that was queued also waits for a restart of the agent.
         """
-        with Turn(self.address, kind, self.deadline) as turn:
+        with Turn(self.address, (kind, awaited), self.deadline) as turn:
             was_queued = yield from turn.wait()
             # The agent has to run at the start. But a lock outlives a restart of its agent.
             survives_restart = was_queued or under_lock
+            is_patient = under_lock or awaited is Awaited.CURRENT
 
             # Without a group, the questions of a queue must not each wait for it again, in turn.
-            settling = (_calls.RESTART_MAX if under_lock else SETTLE_TIMEOUT) - turn.stalled_for()
+            settling = (_calls.RESTART_MAX if is_patient else SETTLE_TIMEOUT) - turn.stalled_for()
             policy = Policy(
                 at_first=Failure.ANY,
                 later=Failure.ANY,
-                patience=None if survives_restart else SETTLE_TIMEOUT,
+                patience=None if was_queued or is_patient else SETTLE_TIMEOUT,
                 settling=max(settling, 0),
             )
 
-            if self.deadline.timeout is None and not survives_restart:
+            if self.deadline.timeout is None and not (survives_restart or turn.follows_success()):
                 yield from _calls.probe(self.address, _calls.ANSWER_TIMEOUT)
-            wait = Wait(self.address, Awaited.EXCHANGE if under_lock else Awaited.ANSWER)
-            self._retry = Retry(policy, self.deadline, wait)
+            self._retry = Retry(policy, self.deadline, Wait(self.address, awaited))
             return (yield from self._retry.run(attempt))

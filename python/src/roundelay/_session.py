@@ -12,8 +12,9 @@ from contextlib import closing
 from contextvars import ContextVar
 from functools import partial
 
-from . import _advice, _api, _calls, _held, _lock
+from . import _advice, _api, _calls, _lock
 from ._errors import LockLost, NoAgent, NotSent, Unavailable
+from ._held import Block
 from ._io import runners
 from ._io.loop import Task
 from ._io.steps import Notifier, Steps
@@ -64,6 +65,7 @@ class Session(Notifier):
         self._name = options.name
         self.address = _api.address_of(agent)
         self.lock: Lock | None = None
+        self._block: Block | None = None
         self._task: Task[None] | None = None
         self._error: Exception | None = None
         self._warnings: deque[str] = deque()
@@ -107,22 +109,25 @@ class Session(Notifier):
     def watch(self, on_lost: Callable[[LockLost], object]) -> None:
         """Calls `on_lost` if the lock is lost. It runs in the thread for locks, and must not block."""
         if self.lock:
-            is_exclusive = not (self._options.shared or self._options.permits)
-            _held.begin_block(self.lock, self.address, is_exclusive)
+            self._block = Block(self.lock)
 
         self._on_lost = on_lost
         self._call.notify()
 
     def finish(self, error: BaseException | None) -> None:
         """Begins the release. `error` is the exception that has ended the work."""
-        if self.lock:
-            _held.end_block(self.lock)
-            if self.lock.held:
-                self.lock._end(None)
+        if self.lock and self.lock.held:
+            self.lock._end(None)
+        self.leave_block()
 
         self._exit_code = (0 if error is None else 1) if self._options.is_job else None
         self._is_finished = True
         self._call.notify()
+
+    def leave_block(self) -> None:
+        """Ends the effect of the lock on the changes of values that the caller begins from now on."""
+        if self._block:
+            self._block.leave()
 
     def is_closed(self) -> bool:
         """After `finish`, whether the next client can acquire the lock."""
@@ -151,13 +156,9 @@ class Session(Notifier):
 
     def close(self) -> None:
         """Withdraws the request or drops the lock, without waiting."""
+        self.leave_block()
         if self._task and not self._is_closed:
             self._task.cancel()
-        self._mark_closed()
-
-    def _mark_closed(self) -> None:
-        if self.lock:
-            _held.forget_lock(self.lock)
         self._is_closed = True
 
     def _log_warnings(self) -> None:
@@ -179,7 +180,7 @@ class Session(Notifier):
         except Exception as error:
             self._error = error
 
-        self._mark_closed()
+        self._is_closed = True
         self.notify()
 
     def _await_grant(self, request: LockRequest, caller: Caller) -> Steps[Lock]:

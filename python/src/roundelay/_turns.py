@@ -25,6 +25,8 @@ BYTES_MIN = 8 << 10
 #: A call leaves the queue when only this share of its timeout is left, but no sooner than these seconds.
 RESERVE_SHARE = 1 / 4
 RESERVE_MAX = 1.0
+#: Seconds for which the success of a call shows the next ones of its burst that the agent runs.
+SUCCESS_VALID = 0.1
 
 
 @dataclass
@@ -134,6 +136,10 @@ class Turn(Ticket):
             f"the call was not sent in time, because earlier ones to the agent at {self._address} were still "
             "under way; make fewer calls at once, or raise the timeout"
         )
+
+    def follows_success(self) -> bool:
+        """Whether the agent has served another call of this burst just before this one began, or since."""
+        return self._queue.served_at > self._began - SUCCESS_VALID
 
     def stalled_for(self) -> float:
         """Returns the seconds for which this call has waited since the last success of an earlier one."""

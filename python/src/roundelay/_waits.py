@@ -44,11 +44,11 @@ class Awaited(Enum):
 
     #: The answer to a question.
     ANSWER = auto()
-    #: The values of all members, for a read under a lock.
-    EXCHANGE = auto()
+    #: The members, which confirm that a read is current.
+    CURRENT = auto()
     #: A change of a lock or a job.
     CHANGE = auto()
-    #: The members, which order a message, or store a value under a lock.
+    #: The members, which order a message, or save a value.
     MEMBERS = auto()
     #: Room in the agent for a published message.
     ROOM = auto()
@@ -70,10 +70,10 @@ class Wait:
     def timed_out(self) -> Steps[Error]:
         """Returns the error of a call that has reached the agent, and has no answer."""
         cause = yield from self.cause()
-        if self.awaited not in (Awaited.ANSWER, Awaited.EXCHANGE):
+        if self.awaited not in (Awaited.ANSWER, Awaited.CURRENT):
             return OutcomeUnknown(_api.too_late(MAY_TAKE_EFFECT, cause))
 
-        waits_for_members = self.awaited is Awaited.EXCHANGE and cause != _api.unresponsive(self.address)
+        waits_for_members = self.awaited is Awaited.CURRENT and cause != _api.unresponsive(self.address)
         return (Unavailable if waits_for_members else OutcomeUnknown)(_api.too_late(cause))
 
     def cause(self) -> Steps[str | None]:
@@ -102,7 +102,7 @@ class Wait:
         if not names and self.awaited is not Awaited.ANSWER:
             names = list(status.awaited_members)
 
-        is_for_members = self.awaited in (Awaited.EXCHANGE, Awaited.MEMBERS)
+        is_for_members = self.awaited in (Awaited.CURRENT, Awaited.MEMBERS)
         return _obstacle(status) or _no_answer(names) or (SLOW_MEMBER if is_for_members else None)
 
     def _lack_of_room(self, status: _api.Proto) -> Steps[str]:

@@ -5,21 +5,22 @@ import math
 import secrets
 import time
 from collections.abc import Hashable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal, TypeAlias
 
-from . import _advice, _api, _calls, _lock
+from . import _advice, _api, _calls
 from ._arguments import check_count, check_texts
 from ._calls import Deadline
-from ._errors import Error, LockLost, NotSent, OutcomeUnknown, TooFewNodes, Unavailable
-from ._held import Exchange, Expiry, is_under_lock
+from ._errors import Conflict, Error, LockLost, NotSent, OutcomeUnknown, TooFewNodes, Unavailable
+from ._held import Grants, is_under_lock
 from ._io.call import CallError, Code
 from ._io.steps import Steps
 from ._messages import Receipt, encode
 from ._retry import Failure, Final, Policy, Retry
 from ._turns import Ticket, Turn
+from ._versions import ChangeOptions, to_version
 from ._waits import Awaited, Wait
 
 Fields = Mapping[str, object]
@@ -64,27 +65,34 @@ def send(payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
     return _Write("Send", {"payload": encode(payload)}, options).steps()
 
 
-def publish(topic: str, payload: bytes | str, retain: bool, options: WriteOptions) -> Steps[Receipt]:
+def publish(
+    topic: str, payload: bytes | str, retain: bool, options: WriteOptions, change: ChangeOptions
+) -> Steps[Receipt]:
     content = encode(payload)
-    if retain:
-        _require_topic(topic)
-    if retain and not content:
-        _log.warning("the new value of %s is empty; to remove a value, use remove()", topic)
-
     fields = {"topic": topic, "payload": content}
-    return (_Change(fields, options) if retain else _Write("Publish", fields, options)).steps()
+    if not retain:
+        if change != ChangeOptions():
+            raise ValueError("local, if_version and if_absent apply to values; add retain=True, or use set()")
+        return _Write("Publish", fields, options).steps()
+
+    _require_topic(topic)
+    if not content:
+        _log.warning("the new value of %s is empty; to remove a value, use remove()", topic)
+    return _Change(fields, options, change).steps()
 
 
-def set_value(topic: str, payload: bytes | str, options: WriteOptions) -> Steps[Receipt]:
+def set_value(
+    topic: str, payload: bytes | str, options: WriteOptions, change: ChangeOptions
+) -> Steps[Receipt]:
     content = encode(payload)
     if not content:
         raise ValueError("the value is empty; use remove(), or publish(retain=True) if that is intended")
-    return publish(topic, content, True, options)
+    return publish(topic, content, True, options, change)
 
 
-def remove(topic: str, options: WriteOptions) -> Steps[Receipt]:
+def remove(topic: str, options: WriteOptions, change: ChangeOptions) -> Steps[Receipt]:
     _require_topic(topic)
-    return _Change({"topic": topic}, options, is_removal=True).steps()
+    return _Change({"topic": topic}, options, change, is_removal=True).steps()
 
 
 def _require_topic(topic: str) -> None:
@@ -119,7 +127,8 @@ class _Write:
     def steps(self) -> Steps[Receipt]:
         with Turn(self._address, self._kind(), self._deadline, self._size) as self._turn:
             if (yield from self._turn.wait()):
-                self._note_queued()
+                # The agent had to run when the call began. It may be restarting by now.
+                self._waits_at_first = True
 
             # The agent has to run at the start, but may be about to restart.
             at_first = Failure.ANY if self._waits_at_first else Failure.REFUSED | Failure.UNKNOWN
@@ -138,10 +147,6 @@ class _Write:
 
     def _awaited(self) -> Awaited:
         return Awaited.MEMBERS if self._method == "Send" else Awaited.ROOM
-
-    def _note_queued(self) -> None:
-        # The agent had to run when the call began. It may be restarting by now.
-        self._waits_at_first = True
 
     def _try(self) -> Steps[_api.Proto]:
         doubt = self._retry.doubt
@@ -175,6 +180,9 @@ class _Write:
             yield from _calls.probe(self._address, self._retry.limit())
             return (yield from self._ask({"repetition": self._attempt}))
         except (OutcomeUnknown, Unavailable, _api.Mismatch):
+            raise
+        except Conflict:
+            # The agent reports a conflict only if it knows that no attempt has taken effect.
             raise
         except Error as error:
             # Only this attempt was refused.
@@ -232,6 +240,7 @@ class _Write:
             return receipt
 
         receipt.keeps_value = answer.keeps_value
+        receipt.version = to_version(answer.version)
         if answer.HasField("reach"):
             if not answer.reach.enough:
                 raise TooFewNodes(answer.reach.heard, list(answer.reach.missing))
@@ -242,66 +251,31 @@ class _Write:
 class _Change(_Write):
     """Sets or removes a value. The caller's own thread or task creates this, because its locks count."""
 
-    def __init__(self, fields: Fields, options: WriteOptions, is_removal: bool = False) -> None:
+    def __init__(
+        self, fields: Fields, options: WriteOptions, change: ChangeOptions, is_removal: bool = False
+    ) -> None:
         super().__init__("Retain", fields, options)
-        self._is_removal = is_removal
-        self._expiry = Expiry(self._address)
-        self._exchange = Exchange(self._address, str(fields["topic"]), is_pattern=False)
-        self._is_confirmed_late = False
-        self._is_under_lock = is_under_lock()
-        # A lock outlives a restart of its agent.
-        self._waits_at_first = self._is_under_lock
-
-    def steps(self) -> Steps[Receipt]:
-        receipt = yield from super().steps()
-        if self._is_confirmed_late:
-            raise OutcomeUnknown(
-                "the lock has expired before the change was confirmed, so the next holder may have missed it"
-            )
-        return receipt
+        self._is_local = change.local
+        #: The agent can repeat the change safely if the topic is unchanged since `began_ms`.
+        self._request = {"remove": is_removal, "began_ms": time.time_ns() // 10**6, **change.fields()}
+        self._grants = Grants()
+        self._waits_at_first = is_under_lock()
 
     def _kind(self) -> Hashable:
-        return super()._kind(), self._is_under_lock
+        return super()._kind(), self._is_local
 
     def _awaited(self) -> Awaited:
-        return Awaited.MEMBERS if self._is_under_lock else Awaited.VALUE
-
-    def _note_queued(self) -> None:
-        super()._note_queued()
-        self._expiry.note_queued()
+        return Awaited.VALUE if self._is_local else Awaited.MEMBERS
 
     def _ask(self, details: Fields) -> Steps[_api.Proto]:
-        """Leaves the deadline to the agent: a cancelled attempt would have an unknown outcome."""
-        deadline_ns = yield from self._lock_deadline()
         while True:
-            request = {
-                "message": self._message(details),
-                "remove": self._is_removal,
-                "under_lock": self._is_under_lock,
-                "deadline_ns": deadline_ns,
-            }
+            request = {"message": self._message(details), **self._request, **self._grants.fields()}
             try:
-                answer = yield from self._call(request)
+                return (yield from self._call(request))
             except LockLost:
-                renewed_ns = yield from self._lock_deadline()
-                if renewed_ns <= deadline_ns:
+                # The orderly end of a block must not fail the change of an unrelated thread.
+                if not self._grants.drop_released():
                     raise
-                deadline_ns = renewed_ns
-            else:
-                self._exchange.note(answer)
-                self._is_confirmed_late = yield from self._has_expired(deadline_ns)
-                return answer
-
-    def _has_expired(self, deadline_ns: int) -> Steps[bool]:
-        """Whether the deadline of an attempt has passed, and no renewal has moved it far enough."""
-        now_ns = _lock.now() * 1e9
-        if 0 < deadline_ns <= now_ns:
-            with suppress(Error):
-                deadline_ns = yield from self._lock_deadline()
-        return 0 < deadline_ns <= now_ns
-
-    def _lock_deadline(self) -> Steps[int]:
-        return self._expiry.earliest(self._deadline.after_loss().limit())
 
 
 @contextmanager
@@ -313,6 +287,11 @@ def _explained(address: str) -> Iterator[None]:
             # The agent cannot tell whether an earlier attempt has taken effect.
             if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
                 raise Final(OutcomeUnknown(failed.details)) from None
+            # The lock was lost while the members were saving the change.
+            if failed.code == Code.ABORTED and not (_api.is_refusal(failed) or _api.is_transient(failed)):
+                raise Final(OutcomeUnknown(failed.details)) from None
+            if current := failed.metadata.get("roundelay-conflict"):
+                raise Conflict(failed.details, None if current == "none" else current) from None
             # After `Refused`, a program may repeat its write, which would then be under no lock.
             if failed.code == Code.ABORTED and _api.is_refusal(failed):
                 raise LockLost(failed.details) from None

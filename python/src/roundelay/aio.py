@@ -28,6 +28,7 @@ from ._streams.inbox import T
 from ._streams.order import Order
 from ._streams.place import naming
 from ._streams.rumors import Rumors, Topics
+from ._versions import ChangeOptions, IfVersion
 from ._writes import Audience, WriteOptions
 
 # `set` is public, too. In this list, `import *` would replace the built-in type with it.
@@ -175,50 +176,67 @@ async def publish(
     payload: bytes | str,
     *,
     retain: bool = False,
+    local: bool = False,
+    if_version: IfVersion = ...,
+    if_absent: bool = False,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
-    return await _run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent)))
+    change = ChangeOptions(local, if_version, if_absent)
+    return await _run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change))
 
 
-async def get(topic: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Rumor | None:
-    """Returns the value of a topic, or None. Raises `Unavailable` if the agent cannot know yet."""
-    return await _run(_values.get(topic, timeout, agent))
+async def get(
+    topic: str, *, local: bool = False, timeout: float | None = None, agent: _api.Address | None = None
+) -> Rumor | None:
+    """Returns the current value of a topic, or None. Raises `Unavailable` without a majority."""
+    return await _run(_values.get(topic, local, timeout, agent))
 
 
 async def values(
-    pattern: str = "*", *, timeout: float | None = None, agent: _api.Address | None = None
+    pattern: str = "*",
+    *,
+    local: bool = False,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
 ) -> list[Rumor]:
     """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
-    return await _run(_values.read(pattern, True, timeout, agent))
+    return await _run(_values.read(pattern, True, local, timeout, agent))
 
 
 async def set(
     topic: str,
     payload: bytes | str,
     *,
+    local: bool = False,
+    if_version: IfVersion = ...,
+    if_absent: bool = False,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Sets the value of a topic on every machine. It must not be empty. `publish` explains the options."""
-    return await _run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent)))
+    """Sets the value of a topic, and returns once a majority has saved it. It must not be empty."""
+    change = ChangeOptions(local, if_version, if_absent)
+    return await _run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent), change))
 
 
 async def remove(
     topic: str,
     *,
+    local: bool = False,
+    if_version: IfVersion = ...,
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Removes the value of a topic on every machine. `publish` explains the options."""
-    return await _run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent)))
+    """Removes the value of a topic on every machine."""
+    change = ChangeOptions(local, if_version)
+    return await _run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent), change))
 
 
 def subscribe(
@@ -390,6 +408,7 @@ class _LockContextManager:
 
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         if self._session.is_inherited():
+            self._session.leave_block()
             return
 
         task, self._task = self._task, None
