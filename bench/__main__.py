@@ -17,7 +17,12 @@ from .results import Results
 from .trial import Setup
 from .workloads import ROOT
 
-GROUPS = {"comparison": catalog.COMPARISON, "short": catalog.SHORT, "fleet": catalog.FLEET}
+GROUPS = {
+    "comparison": catalog.COMPARISON,
+    "short": catalog.SHORT,
+    "store": catalog.STORE,
+    "fleet": catalog.FLEET,
+}
 SELECTIONS = {name: list(group) for name, group in GROUPS.items()} | {it: [it] for it in catalog.ALL}
 
 

@@ -32,7 +32,7 @@ class Group:
         self.add(size)
         trial.env["ROUNDELAY_AGENT"] = self.agents[0].address
 
-    def add(self, count: int) -> None:
+    def add(self, count: int, *own_flags: object) -> None:
         """Starts agents at once, and waits until each of them has granted a lock."""
         trial = self._trial
         first = len(self.agents)
@@ -42,7 +42,7 @@ class Group:
 
         for name, address in new.items():
             flags = ["--name", name, "--join", machines, "--data-dir", trial.home / name, *self._flags]
-            self.agents.append(Agent(address, trial.start(trial.setup.program, "agent", *flags)))
+            self.agents.append(Agent(address, trial.start(trial.setup.program, "agent", *flags, *own_flags)))
 
         for agent in self.agents[first:]:
             agent.process.wait_until(partial(agent.grants_lock, self.client))

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from . import commands, corosync, nats, peers, readers, starved, workloads
+from . import commands, corosync, nats, peers, readers, starved, store, workloads
 from .servers import Consul, Etcd, FastEtcd, FastRoundelay, Roundelay, Service
 from .trial import Figures, Trial
 
@@ -109,6 +109,27 @@ def _values(count: int) -> Benchmark:
     )
 
 
+def _store(count: int) -> Benchmark:
+    rows = [
+        Row("set", f"`set` among {count:,} values", "ms"),
+        Row("get", "`get`", "ms"),
+        Row("swap", "a swap as a command", "ms"),
+        Row("list", "a listing of ten values by prefix", "ms"),
+    ]
+    rows += [
+        Row(f"{language.lower()}_{work}", f"{store.CALLERS} callers in {language}: {work}", "/s")
+        for language in ("Python", "Rust")
+        for work in store.WORK
+    ]
+    return Benchmark(
+        partial(store.costs, kind=store.RoundelayStore, count=count),
+        rows,
+        {"etcd": partial(store.costs, kind=store.EtcdStore, count=count)},
+        rounds=3,
+        limit=300,
+    )
+
+
 COMPARISON = {
     "servers": Benchmark(
         partial(commands.costs, kind=Roundelay),
@@ -123,9 +144,8 @@ COMPARISON = {
         ],
         {"etcd": partial(commands.costs, kind=Etcd), "Consul": partial(commands.costs, kind=Consul)},
         rounds=3,
-        difference="etcd and Consul store each lock and value on the disks of a majority, "
-        "and read from their leader. "
-        "Roundelay does not store a short lock, waits for one disk to write, and reads its local copy.",
+        difference="All three store each value on the disks of a majority, and read the current one. "
+        "etcd and Consul also store each lock. Roundelay does not store a short one.",
     ),
     "failover": _failover(
         "failover after a power loss",
@@ -246,6 +266,23 @@ SHORT = {
     ),
 }
 
+STORE = {
+    "store-100": _store(100),
+    "store-100000": _store(100_000),
+    "get-local": Benchmark(store.local_read, [Row("ms", "`get --local`", "ms")]),
+    "get-observers": Benchmark(
+        store.observers,
+        [
+            Row("idle", f"`lock x -- true` beside {store.OBSERVERS} idle observers", "ms"),
+            Row("local", "while all of them call `get --local`", "ms"),
+            Row("current", "while all of them call `get`", "ms"),
+            Row("worst", "its worst time then", "ms", max),
+            Row("rate", "their calls of `get`", "/s"),
+        ],
+        rounds=3,
+    ),
+}
+
 FLEET = {
     "join": Benchmark(
         workloads.join,
@@ -271,11 +308,12 @@ FLEET = {
     ),
 }
 
-ALL = COMPARISON | SHORT | FLEET
+ALL = COMPARISON | SHORT | STORE | FLEET
 #: The title of the table in bench/README.md. The other tables are in the manual.
 WITHOUT_PEER = "results without a peer"
 TABLES = {
     "comparison": {name: it for name, it in COMPARISON.items() if it.peers},
     "other results": {name: it for name, it in (SHORT | FLEET).items() if it.peers},
+    "results for values": {name: it for name, it in STORE.items() if it.peers},
     WITHOUT_PEER: {name: it for name, it in ALL.items() if not it.peers},
 }

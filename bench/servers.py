@@ -70,7 +70,7 @@ class Etcd(Service):
 
     def __init__(self, trial: Trial) -> None:
         super().__init__(trial)
-        self._client = installed("etcdctl")
+        self.client = installed("etcdctl")
         self._program = trial.peer("etcd")
 
     def start(self) -> list[Server]:
@@ -79,13 +79,13 @@ class Etcd(Service):
         return _leader_first(servers, lambda it: "\netcd_server_is_leader 1" in _fetch(it, "/metrics"))
 
     def lock(self, server: Server, name: str, *command: object) -> list[object]:
-        return [self._client, "--endpoints", server.address, "lock", *self.LOCK_FLAGS, name, "--", *command]
+        return [self.client, "--endpoints", server.address, "lock", *self.LOCK_FLAGS, name, "--", *command]
 
     def set(self, server: Server, value: str) -> list[object]:
-        return [self._client, "--endpoints", server.address, "put", "k", value]
+        return [self.client, "--endpoints", server.address, "put", "k", value]
 
     def get(self, server: Server) -> list[object]:
-        return [self._client, "--endpoints", server.address, "get", "k"]
+        return [self.client, "--endpoints", server.address, "get", "k"]
 
     def _start_server(self, host: str, urls: dict[str, str]) -> Server:
         address = f"{host}:{self._trial.reserve_port(host)}"

@@ -4,6 +4,7 @@ import os
 import statistics
 import time
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
 from .trial import Server, Trial, verify
 
@@ -18,13 +19,16 @@ def median_ms(operation: Callable[[], object], count: int) -> float:
     return 1e3 * statistics.median(times[-count:])
 
 
-def command_ms(trial: Trial, *command: object, count: int = 60) -> float:
+def command_ms(trial: Trial, *command: object, count: int = 60, stdin: Path = Path(os.devnull)) -> float:
     """Times a command from its start to its exit. `subprocess` would add too much of its own."""
     words = [str(word) for word in command]
-    silence = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
+    files = [
+        (os.POSIX_SPAWN_OPEN, 0, str(stdin), os.O_RDONLY, 0),
+        (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0),
+    ]
 
     def run() -> None:
-        _, status = os.waitpid(os.posix_spawn(words[0], words, trial.env, file_actions=silence), 0)
+        _, status = os.waitpid(os.posix_spawn(words[0], words, trial.env, file_actions=files), 0)
         verify(status == 0, "the command has failed")
 
     return median_ms(run, trial.count(count))

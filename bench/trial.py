@@ -25,7 +25,7 @@ class Failure(Exception):
 
 
 class Missing(Exception):
-    """A peer cannot run on this machine."""
+    """A peer cannot run on this machine, or the earlier release lacks the measured feature."""
 
 
 @dataclass(frozen=True)

@@ -35,6 +35,7 @@ LEFT_OUT = {
     "jobs-10",
     "sockets-0",
     "values-small",
+    "store-100000",
 }
 TOOLS = {
     "etcd": ("etcd", "etcdctl"),
@@ -47,6 +48,7 @@ PEERS = {
     "failover": ["etcd"],
     "servers": ["etcd", "Consul"],
     "starved": ["etcd"],
+    "store-100": ["etcd"],
     "send": ["JetStream"],
     "send-durable": ["JetStream"],
     "publish": ["NATS"],
@@ -198,6 +200,11 @@ def test_earlier_release_is_measured_with_its_own_client(tmp_path: Path) -> None
     for row in catalog.ALL["values-large"].rows:
         figure = rf"[\d.,]+ {row.unit}[^|]*"
         assert re.search(rf"{re.escape(row.text)} \| {figure}\| {figure}\|", done.stdout)
+
+
+def test_each_table_has_its_place_in_a_page() -> None:
+    pages = (ROOT / "docs/performance.md").read_text() + (ROOT / "bench/README.md").read_text()
+    assert [title for title in catalog.TABLES if table.BEGIN.format(title) not in pages] == []
 
 
 def test_failure_of_the_earlier_release_keeps_the_other_figures(tmp_path: Path) -> None:

@@ -1,8 +1,11 @@
-//! Shows what a machine can do without handling any failure. `make bench` runs these probes.
+//! The programs that `make bench` runs. A probe verifies its result, and prints one JSON object.
 //!
-//! Each node is a thread with its own connections on loopback. A probe verifies its result, and
-//! prints one JSON object.
+//! `mesh`, `ring` and `redis` show what a machine can do without handling any failure. Each node is
+//! a thread with its own connections on loopback. `roundelay` and `etcd` read and write values.
 
+mod agent;
+mod callers;
+mod etcd;
 mod mesh;
 mod redis;
 mod ring;
@@ -17,7 +20,9 @@ use std::{
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const USAGE: &str = "use: mesh NODES COUNT WINDOW | ring NODES COUNT | redis NODES COUNT ADDRESS";
+const USAGE: &str = "use: mesh NODES COUNT WINDOW | ring NODES COUNT | redis NODES COUNT ADDRESS \
+    | roundelay|etcd CALLERS VALUES fill ADDRESS... \
+    | roundelay|etcd CALLERS MILLISECONDS set|get|get-local|swap ADDRESS...";
 
 fn main() -> Result<()> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -35,6 +40,12 @@ fn main() -> Result<()> {
         ("mesh", [window]) => mesh::run(nodes, count, window.parse()?)?,
         ("ring", []) => ring::run(nodes, count)?,
         ("redis", [address]) => redis::run(nodes, count, address)?,
+        ("roundelay", [work, addresses @ ..]) => {
+            callers::run::<agent::Agent>(nodes, count, work, addresses)?
+        }
+        ("etcd", [work, addresses @ ..]) => {
+            callers::run::<etcd::Etcd>(nodes, count, work, addresses)?
+        }
         _ => return Err(USAGE.into()),
     };
     Ok(writeln!(io::stdout(), "{result}")?)
