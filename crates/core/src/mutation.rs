@@ -116,7 +116,7 @@ mutations! {
     UpWithoutLink,
 }
 
-/// A rule about stops, restarts and the witness that can be left out.
+/// A rule about stops, restarts, the witness and values that can be left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum RestartMutation {
@@ -154,4 +154,6 @@ pub enum RestartMutation {
     SecondVoterJoinsLater,
     /// W5: the sends in a cut are answered although only one member has their messages.
     AnswersCutAtOnce,
+    /// K14: the first member that accepts a batch of values commits it.
+    EarlyValueCommit,
 }

@@ -3,6 +3,7 @@
 use super::{BYTES_MAX, CHANGES_MAX, Member, Sequence, draft::Draft};
 use crate::{
     id::NodeId,
+    mutation::RestartMutation,
     values::{Batch, Change, Cx, Outcome, Step, Value, Values},
 };
 use alloc::{
@@ -88,7 +89,10 @@ impl Proposal {
     /// Views carry no values, and do not wait for them. Suppose A and B save a batch, and C lacks it or restarts without it.
     /// D replaces A, and B fails before the levelling. C and D are a majority, and know nothing of the batch. So all members
     /// have to save it.
-    fn is_accepted(&self, keepers: &[NodeId]) -> bool {
+    fn is_accepted(&self, keepers: &[NodeId], cx: &Cx<'_>) -> bool {
+        if cx.omits(RestartMutation::EarlyValueCommit) {
+            return !self.accepted.is_empty();
+        }
         keepers.iter().all(|it| self.accepted.get(it) == Some(&true))
     }
 }
@@ -185,7 +189,7 @@ impl Values {
                 Proposal { values, ..Proposal::default() }
             }
 
-            Stage::Proposing(proposal) if proposal.is_accepted(&member.keepers) => {
+            Stage::Proposing(proposal) if proposal.is_accepted(&member.keepers, cx) => {
                 sequencer.stage = Stage::Idle;
                 let commit = Step::Commit(sequencer.round);
                 for keeper in member.keepers.clone() {
