@@ -32,3 +32,9 @@ pub mod simulated;
 pub mod thread;
 pub(crate) mod timer;
 pub(crate) mod worker;
+
+/// Returns the rule that a simulation leaves out, to prove that its checks can fail. A real process follows all rules.
+pub(crate) fn mutation() -> Option<roundelay_core::mutation::RestartMutation> {
+    return_if_simulated!(process => process.mutation());
+    None
+}

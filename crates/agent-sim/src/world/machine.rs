@@ -2,7 +2,7 @@
 
 use super::{disk::Disk, lock};
 use crate::trace;
-use roundelay::host::simulated::Limits;
+use roundelay::{core::mutation::RestartMutation, host::simulated::Limits};
 use std::{
     net::IpAddr,
     path::PathBuf,
@@ -28,6 +28,8 @@ pub(crate) struct Machine {
     pub(crate) ip: IpAddr,
     pub(crate) dir: PathBuf,
     pub(super) limits: Limits,
+    /// The rule that its agents leave out.
+    pub(crate) mutation: Mutex<Option<RestartMutation>>,
     clock: Clock,
     /// The true time of the last boot.
     booted: Mutex<Duration>,
@@ -41,7 +43,16 @@ impl Clock {
 impl Machine {
     pub(super) fn new(name: &str, ip: IpAddr, clock: Clock, limits: Limits, dir: PathBuf) -> Self {
         let disk = Mutex::new(Disk::new(dir.clone()));
-        Self { name: name.into(), ip, dir, limits, clock, booted: Mutex::default(), disk }
+        Self {
+            name: name.into(),
+            ip,
+            dir,
+            limits,
+            mutation: Mutex::default(),
+            clock,
+            booted: Mutex::default(),
+            disk,
+        }
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {

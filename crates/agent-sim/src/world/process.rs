@@ -10,9 +10,12 @@ use futures_util::{
     future::BoxFuture,
     stream::{self, BoxStream},
 };
-use roundelay::host::{
-    net::KnownHosts,
-    simulated::{self, Limits, Listener, Stream},
+use roundelay::{
+    core::mutation::RestartMutation,
+    host::{
+        net::KnownHosts,
+        simulated::{self, Limits, Listener, Stream},
+    },
 };
 use std::{
     any::Any,
@@ -225,6 +228,10 @@ impl simulated::Process for Process {
 
     fn limits(&self) -> Limits {
         self.machine.limits
+    }
+
+    fn mutation(&self) -> Option<RestartMutation> {
+        *lock(&self.machine.mutation)
     }
 
     fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {

@@ -1,6 +1,7 @@
 //! The core of a node, with all that a replay needs: its random numbers and the recording of its inputs.
 
 use super::recording::Recording;
+use crate::host;
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     Context, EffectOf, InputOf, Protocol as _, Rng, Time,
@@ -38,7 +39,10 @@ impl Machine {
         self.record(|recording| recording.input(now, &input));
 
         let mut effects = mem::take(&mut self.spare_effects);
-        self.stack.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
+        #[expect(clippy::disallowed_methods, reason = "only a simulated process has a mutation")]
+        let mut cx =
+            Context::new(now, &mut self.rng, &mut effects).with_restart_mutation(host::mutation());
+        self.stack.handle(input, &mut cx);
 
         self.record(|recording| recording.effects(&effects));
         effects

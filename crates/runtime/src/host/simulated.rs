@@ -4,6 +4,7 @@
 
 use super::net::KnownHosts;
 use futures_util::{future::BoxFuture, stream::BoxStream};
+use roundelay_core::mutation::RestartMutation;
 use std::{
     cell::RefCell,
     fmt::Debug,
@@ -30,6 +31,7 @@ pub trait Process: Send + Sync {
     fn wall_time(&self) -> SystemTime;
     fn random(&self) -> u64;
     fn limits(&self) -> Limits;
+    fn mutation(&self) -> Option<RestartMutation>;
 
     fn lookup_host(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
     fn known_hosts(&self) -> &KnownHosts;
