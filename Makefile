@@ -151,7 +151,7 @@ SHORT_SCRIPTS = call_limits locks partitions power promptness rotation timeouts 
   pods::deleted_pod_waits_for_its_holds \
   repetitions::waiting_calls_get_the_whole_time_for_each_restart \
   starved::starved_member_stays_until_its_ordinary_lock_ends \
-  values::value_under_a_lock_is_on_both_disks_beside_a_witness
+  values::value_is_on_both_disks_beside_a_witness
 
 sim-agents-short:
 	$(call run_tests,--test agents) ::tests:: $(SHORT_SCRIPTS:%=scripts::%)

@@ -10,7 +10,7 @@ mod steps;
 
 pub(crate) use commands::{Program, calls, connect, http_get};
 pub(crate) use lists::DNS_NAME;
-pub(crate) use setup::{List, Setup, Storage, TINY_STORES};
+pub(crate) use setup::{List, Plant, Setup, Storage, TINY_STORES};
 
 use crate::{
     dice::Dice,
@@ -112,6 +112,7 @@ impl Fleet {
         let clock = self.setup.clock(&mut self.dice);
         let machine = self.world.add_machine(&format!("n{index}"), clock, self.setup.limits);
         machine.disk().delay = self.setup.disk_delay;
+        *lock(&machine.mutation) = self.setup.mutation();
 
         self.hosts.push(Host {
             machine,

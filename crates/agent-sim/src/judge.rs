@@ -283,6 +283,14 @@ impl Judge {
         self.if_forgotten().or(last)
     }
 
+    /// Returns the time of the first loss that [`Self::if_disks_lost`] counts.
+    pub(crate) fn first_loss_of_disks(&self, written: Duration) -> Option<Duration> {
+        let forgotten = self.round().into_iter().filter(|it| it.fact == Fact::Forgotten);
+        let later = self.since(written).into_iter();
+        let lost = later.filter(|it| matches!(it.fact, Fact::HalfLostData(_)));
+        forgotten.chain(lost).map(|entry| entry.time).min()
+    }
+
     pub(crate) fn count(&self, what: &str) {
         *self.outcome.borrow_mut().counts.entry(what.into()).or_default() += 1;
     }

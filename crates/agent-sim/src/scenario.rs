@@ -2,7 +2,7 @@
 
 use crate::{
     dice::Dice,
-    fleet::{STOP_STEPS, Setup},
+    fleet::{Plant, STOP_STEPS, Setup},
     judge::Outcome,
     secs,
     trial::Trial,
@@ -69,9 +69,9 @@ struct Scenario {
 }
 
 /// Runs one or two rounds of up to four faults, which overlap. Some fleets begin with a round of starved machines.
-pub(crate) fn run(seed: u64) -> Outcome {
+pub(crate) fn run(seed: u64, plant: Option<Plant>) -> Outcome {
     let mut dice = Dice::new(seed);
-    let trial = Trial::new(Setup::draw(&mut dice), dice.fork());
+    let trial = Trial::new(Setup { plant, ..Setup::draw(&mut dice) }, dice.fork());
     let mut scenario = Scenario { trial, dice };
 
     if scenario.maybe_starve() && scenario.round() && scenario.dice.one_in(2) {

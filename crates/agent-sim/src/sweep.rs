@@ -1,6 +1,8 @@
 //! Runs seeds. `AGENT_SEEDS=0..100` selects a range, and `AGENT_SEEDS=7` prints the log of one run.
+//! `PLANT=LocalRead` or `PLANT=EarlyCommit` adds a fault, so that seeds have to fail.
 
 use crate::{
+    fleet::Plant,
     judge::{Excuse, Outcome},
     scenario, trace,
 };
@@ -16,7 +18,7 @@ use std::{
 
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 /// The kinds of answers that the workload checks.
-const CHECKS: usize = 13;
+const CHECKS: usize = 19;
 /// Each budget has room for this many more runs, because a small sweep varies by chance.
 const SPARE_RUNS: usize = 2;
 
@@ -52,7 +54,7 @@ fn seeds_keep_the_promises() {
 fn a_seed_gives_the_same_trace_twice() {
     for seed in 1..3 {
         let [first, second] = [(); 2].map(|()| {
-            scenario::run(seed);
+            scenario::run(seed, None);
             trace::lines()
         });
 
@@ -81,6 +83,12 @@ fn parse(text: &str) -> Option<Range<u64>> {
     Some(seeds).filter(|seeds| !seeds.is_empty())
 }
 
+fn plant() -> Option<Plant> {
+    let name = env::var("PLANT").ok()?;
+    let mut plants = [Plant::LocalRead, Plant::EarlyCommit].into_iter();
+    Some(plants.find(|it| format!("{it:?}") == name).expect("PLANT is LocalRead or EarlyCommit"))
+}
+
 /// Runs the seeds on all cores. Each run stays in one thread.
 fn sweep(seeds: Range<u64>) -> Summary {
     let prints_log = seeds.end - seeds.start == 1;
@@ -107,7 +115,8 @@ fn sweep(seeds: Range<u64>) -> Summary {
 }
 
 fn run(seed: u64) -> Outcome {
-    catch_unwind(|| scenario::run(seed)).unwrap_or_else(|_| Outcome {
+    let plant = plant();
+    catch_unwind(|| scenario::run(seed, plant)).unwrap_or_else(|_| Outcome {
         violations: vec![trace::note("VIOLATION: a panic")],
         ..Outcome::default()
     })

@@ -84,6 +84,17 @@ impl Trial {
 
     /// Ends the round: repairs and starts all machines, and checks them. Returns whether another round can follow.
     pub(crate) fn recover(&mut self) -> bool {
+        let is_audited = self.repair_and_audit();
+        self.workload.check_histories();
+
+        if is_audited {
+            self.fleet.judge.begin_round();
+        }
+        is_audited && !self.fleet.judge.has_failed()
+    }
+
+    /// Returns false if the fleet does not get as far as the audit.
+    fn repair_and_audit(&mut self) -> bool {
         let judge = Rc::clone(&self.fleet.judge);
         self.fleet.heal();
         self.require_stops();
@@ -101,8 +112,7 @@ impl Trial {
             self.fleet.join(audit);
         }
         self.workload.end_round();
-        judge.begin_round();
-        !judge.has_failed()
+        true
     }
 
     fn require_stops(&mut self) {

@@ -8,6 +8,7 @@ mod jobs;
 mod limited;
 mod locks;
 mod order;
+mod registers;
 mod user;
 
 use crate::{dice::Dice, fleet::Setup, judge::Judge};
@@ -16,6 +17,7 @@ use gossip::{Gossip, Kind};
 use jobs::Jobs;
 use locks::Locks;
 use order::Order;
+use registers::Registers;
 use std::{convert::Infallible, future::pending, rc::Rc};
 use tokio::task::spawn_local;
 use user::User;
@@ -29,6 +31,7 @@ pub(crate) struct Workload {
     order: Order,
     published: Gossip,
     values: Gossip,
+    registers: Registers,
 }
 
 impl Workload {
@@ -42,6 +45,7 @@ impl Workload {
             order: Order::new(Rc::clone(judge), setup),
             published: Gossip::new(Rc::clone(judge), Kind::Message, setup),
             values: Gossip::new(Rc::clone(judge), Kind::Value, setup),
+            registers: Registers::new(Rc::clone(judge), setup.plant),
         }
     }
 
@@ -60,6 +64,8 @@ impl Workload {
             self.repeat(&machine, dice, async |all, user| all.jobs.call(user).await);
             self.repeat(&machine, dice, async |all, user| all.values.write(user).await);
             self.repeat(&machine, dice, async |all, user| all.values.follow(user).await);
+            self.repeat(&machine, dice, async |all, user| all.registers.burst(user).await);
+            self.repeat(&machine, dice, async |all, user| all.registers.under_lock(user).await);
         }
         if self.setup.has_records && self.setup.has_disks() {
             self.repeat(&machine, dice, async |all, user| all.detached.compete(user).await);
@@ -98,12 +104,19 @@ impl Workload {
     }
 
     /// Checks that this machine has everything that was confirmed on any machine.
-    pub(crate) async fn audit(self: Rc<Self>, machine: String, dice: Dice) {
-        let user = User::connect(machine, self.setup, dice).await;
+    pub(crate) async fn audit(self: Rc<Self>, machine: String, mut dice: Dice) {
+        let user = User::connect(machine.clone(), self.setup, dice.fork()).await;
+        let registers = async {
+            if self.setup.has_records {
+                self.registers.audit(&mut User::connect(machine, self.setup, dice).await).await;
+            }
+        };
+
         tokio::join!(
             self.order.audit(&user),
             self.published.audit(&user),
-            self.values.audit(&user)
+            self.values.audit(&user),
+            registers
         );
     }
 
@@ -111,6 +124,14 @@ impl Workload {
     pub(crate) fn end_round(&self) {
         self.order.check_announced_losses();
         self.order.check_skipped();
+        if self.setup.has_records {
+            self.registers.check_enough();
+        }
+    }
+
+    /// Checks that the calls on values are linearizable. That needs no audit.
+    pub(crate) fn check_histories(&self) {
+        self.registers.check();
     }
 
     /// Starts a program with a client of its own, which repeats `work` with pauses.

@@ -1,7 +1,7 @@
 //! The machines of a fleet, and how their agents are configured.
 
 use crate::{dice::Dice, millis, secs, world::Clock};
-use roundelay::host::simulated::Limits;
+use roundelay::{core::mutation::RestartMutation, host::simulated::Limits};
 use std::{num::NonZeroUsize, time::Duration};
 
 /// The number of members that a group keeps by default.
@@ -30,6 +30,15 @@ pub(crate) enum List {
     Addresses,
 }
 
+/// A fault that is planted on purpose, to prove that the checks find it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Plant {
+    /// The clients read the values of their own agents.
+    LocalRead,
+    /// The agents confirm a change before a majority has it.
+    EarlyCommit,
+}
+
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Setup {
@@ -48,6 +57,7 @@ pub(crate) struct Setup {
     pub(crate) latency: Duration,
     pub(crate) disk_delay: Duration,
     pub(crate) limits: Limits,
+    pub(crate) plant: Option<Plant>,
 }
 
 impl Setup {
@@ -65,6 +75,7 @@ impl Setup {
             latency: Duration::ZERO,
             disk_delay: millis(5),
             limits: Limits::default(),
+            plant: None,
         }
     }
 
@@ -87,6 +98,7 @@ impl Setup {
             has_records: !dice.one_in(3),
             limits: draw_limits(dice),
             drops_stopped: dice.one_in(2),
+            plant: None,
         }
     }
 
@@ -105,6 +117,10 @@ impl Setup {
 
     pub(crate) fn is_durable(&self) -> bool {
         self.storage == Storage::Durable
+    }
+
+    pub(super) fn mutation(&self) -> Option<RestartMutation> {
+        (self.plant == Some(Plant::EarlyCommit)).then_some(RestartMutation::EarlyValueCommit)
     }
 
     /// Draws a clock that is as wrong as the guarantees permit.

@@ -52,12 +52,10 @@ pub(crate) enum Excuse {
     IdsNotSaved,
     /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
-    /// A machine has failed before another one had its value or published message.
+    /// A machine has failed before another one had its local value or published message.
     OnlyCopyLost,
-    /// An agent has stopped, and has warned that the others lack a value or a published message.
+    /// An agent has stopped, and has warned that the others lack a local value or a published message.
     WarnedAtStop,
-    /// A `set` has failed, and has later replaced one that had succeeded.
-    FailedSetCameLate,
     /// A subscriber has got the repetition of a `publish`, whose first copy no running agent has.
     FirstCopyForgotten,
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
@@ -83,7 +81,6 @@ impl Excuse {
             | Self::IdsNotSaved
             | Self::HolderForgotten
             | Self::StartByWrongClock
-            | Self::FailedSetCameLate
             | Self::FirstCopyForgotten => 2,
         }
     }

@@ -34,6 +34,8 @@ enum Call {
     Get,
     SetUnderLock,
     GetUnderLock,
+    SetLocally,
+    GetLocally,
     Subscribe,
     Deliveries,
     Members,
@@ -41,7 +43,7 @@ enum Call {
     Pause,
 }
 
-const CALLS: [Call; 18] = [
+const CALLS: [Call; 20] = [
     Call::Lock,
     Call::Job,
     Call::Acquire,
@@ -55,6 +57,8 @@ const CALLS: [Call; 18] = [
     Call::Get,
     Call::SetUnderLock,
     Call::GetUnderLock,
+    Call::SetLocally,
+    Call::GetLocally,
     Call::Subscribe,
     Call::Deliveries,
     Call::Members,
@@ -62,6 +66,7 @@ const CALLS: [Call; 18] = [
     Call::Pause,
 ];
 const UNDER_LOCK: [Call; 2] = [Call::SetUnderLock, Call::GetUnderLock];
+const VALUES: [Call; 4] = [Call::Set, Call::Get, Call::SetUnderLock, Call::GetUnderLock];
 
 #[test]
 fn call_waits_for_an_absent_or_frozen_agent_until_its_limit() {
@@ -72,8 +77,7 @@ fn call_waits_for_an_absent_or_frozen_agent_until_its_limit() {
 
 #[test]
 fn call_that_needs_other_machines_waits_for_them_until_its_limit() {
-    let calls =
-        [Call::Lock, Call::Job, Call::Acquire, Call::Send, Call::SetUnderLock, Call::GetUnderLock];
+    let calls = [[Call::Lock, Call::Job, Call::Acquire, Call::Send], VALUES].concat();
     expect_times(&calls, Fleet::isolate, Some(LIMIT), |call| LIMIT..=LIMIT + call.margin());
 }
 
@@ -85,7 +89,7 @@ fn call_that_is_refused_without_a_majority_is_repeated_until_its_limit() {
 
 #[test]
 fn read_waits_for_a_majority_for_at_least_half_of_its_limit() {
-    let calls = [Call::Get, Call::Jobs];
+    let calls = [Call::GetLocally, Call::Jobs];
     expect_times(&calls, Fleet::isolate, Some(LIMIT), |_| LIMIT / 2..=LIMIT);
 }
 
@@ -100,8 +104,8 @@ fn call_without_a_limit_gives_up_a_frozen_agent() {
 }
 
 #[test]
-fn values_under_a_lock_wait_for_a_majority_for_30_to_40_seconds() {
-    expect_times(&UNDER_LOCK, Fleet::isolate, None, |_| secs(30)..=secs(40));
+fn values_wait_for_a_majority_for_30_to_40_seconds() {
+    expect_times(&VALUES, Fleet::isolate, None, |_| secs(30)..=secs(40));
 }
 
 /// Makes the calls on a member and on an observer after a fault of their agents, and checks when each fails.
@@ -176,6 +180,8 @@ impl Call {
             Self::PublishToAll => client.publish(name, "text").wait(Audience::All).await.map(drop),
             Self::Set | Self::SetUnderLock => client.set(name, "text").await.map(drop),
             Self::Get | Self::GetUnderLock => client.get(name).await.map(drop),
+            Self::SetLocally => client.local().set(name, "text").await.map(drop),
+            Self::GetLocally => client.local().get(name).await.map(drop),
             Self::Subscribe => client.subscribe(name).await.map(drop),
             Self::Deliveries => client.deliveries().await.map(drop),
             Self::Members => client.members().await.map(drop),

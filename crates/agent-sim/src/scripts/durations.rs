@@ -127,7 +127,7 @@ fn survives(
 
 /// Gives an agent something to save and to hand over.
 fn set_value(fleet: &mut Fleet, at: usize) {
-    fleet.spawn(at, async { connect().await.set("motd", "new").await });
+    fleet.spawn(at, async { connect().await.local().set("motd", "new").await });
     fleet.wait(secs(1));
 }
 

@@ -37,7 +37,7 @@ fn expect_error(fleet: &mut Fleet, program: Program<anyhow::Result<()>>, text: &
 /// Gives the first machine the only copy of a value.
 fn isolate(fleet: &mut Fleet) {
     fleet.cut_off(&[0]);
-    fleet.call(0, async |client| client.set("motd", "new").await.unwrap());
+    fleet.call(0, async |client| client.local().set("motd", "new").await.unwrap());
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn drain_cannot_be_cancelled_after_sigterm() {
 fn drain_cannot_be_cancelled_beside_a_leave() {
     on_fleet(Setup::of(3), |fleet| {
         (1..3).for_each(|at| fleet.slow_down_disk(at, secs(2)));
-        fleet.call(0, async |client| client.set("motd", "new").await.unwrap());
+        fleet.call(0, async |client| client.local().set("motd", "new").await.unwrap());
         let programs = [fleet.leave(0), drain(fleet)];
 
         let cancelling = cancel(fleet);

@@ -222,7 +222,9 @@ fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
             if round == 3 {
                 fleet.slow_down_disk(2, secs(10));
             }
-            fleet.call(0, async move |client| client.set("motd", round.to_string()).await.unwrap());
+            fleet.call(0, async move |client| {
+                client.local().set("motd", round.to_string()).await.unwrap()
+            });
             fleet.stall(2, millis(1700));
             fleet.wait(secs(2));
         }

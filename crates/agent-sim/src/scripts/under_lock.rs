@@ -5,7 +5,7 @@ use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs,
 };
-use roundelay_client::{Client, ErrorKind};
+use roundelay_client::{Client, ErrorKind, Guard};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -124,7 +124,12 @@ async fn save_after_signal(signal_after: Duration) {
 fn waiting_change_ends_with_its_lock() {
     let cut_off: fn(&mut Fleet, usize) = |fleet, at| fleet.cut_off(&[at]);
 
-    for (at, fault) in [(0, cut_off), (0, Fleet::freeze), (OBSERVER, Fleet::freeze)] {
+    // An agent that has just been cut off still submits the change.
+    for (at, fault, error) in [
+        (0, cut_off, ErrorKind::UnknownOutcome),
+        (0, Fleet::freeze, ErrorKind::Lost),
+        (OBSERVER, Fleet::freeze, ErrorKind::Lost),
+    ] {
         on_fleet(observed(), |fleet| {
             let writer = start_holder(fleet, at, async |client| write(&client, 1).await);
             fault(fleet, at);
@@ -132,7 +137,7 @@ fn waiting_change_ends_with_its_lock() {
 
             fleet.heal();
             let written = fleet.join(writer);
-            assert_eq!((written, increment(fleet, 1)), (Err(ErrorKind::Lost), 3));
+            assert_eq!((written, increment(fleet, 1)), (Err(error), 3));
         });
     }
 }
@@ -141,7 +146,7 @@ fn waiting_change_ends_with_its_lock() {
 fn agent_that_freezes_during_a_change_neither_applies_nor_confirms_it_late() {
     let mut failures = Vec::new();
 
-    for delay in (1050..1600).step_by(120) {
+    for delay in (930..1600).step_by(120) {
         on_fleet(Setup { latency: millis(100), ..Setup::of(3) }, |fleet| {
             let writer = start_holder(fleet, 0, async |client| write(&client, 1).await);
             fleet.wait(millis(delay));
@@ -184,7 +189,7 @@ fn local_read_without_a_majority_may_be_old() {
             write(&client, 1).await.unwrap();
 
             sleep(secs(15)).await;
-            client.get(NAME).await.unwrap().unwrap()
+            client.local().get(NAME).await.unwrap().unwrap()
         });
         fleet.wait(secs(3));
 
@@ -204,81 +209,101 @@ fn slow_change_succeeds_while_its_lock_is_renewed() {
         });
         fleet.wait(millis(2500));
 
-        // The exchange before the change waits until the disks have this value.
         (1..3).for_each(|at| fleet.slow_down_disk(at, secs(3)));
-        fleet.call(0, async |client| client.set("other", "1").await.unwrap());
         assert_eq!(fleet.join(writer), Ok(()));
     });
 }
 
-#[test]
-fn change_of_another_task_or_after_the_end_has_no_deadline() {
-    on_fleet(Setup::of(3), |fleet| {
-        let writer = start_holder(fleet, 0, async |client| {
-            let other = tokio::spawn(client.set("other", "1").into_future());
-            sleep(secs(12)).await;
-            (write(&client, 1).await, other.await.unwrap().is_ok())
-        });
-        fleet.cut_off(&[0]);
-        fleet.wait(secs(15));
+/// Runs `work` in a holder that has ignored the loss of its lock, after the next holder has counted to one.
+fn after_each_loss(work: impl AsyncFn(Client, Guard) + Copy + 'static) {
+    let cut_off: fn(&mut Fleet, usize) = Fleet::isolate;
+    let break_lock: fn(&mut Fleet, usize) = |fleet, _| {
+        fleet.call(1, async |client| client.break_lock(NAME).await.unwrap());
+    };
 
-        fleet.heal();
-        assert_eq!(fleet.join(writer), (Ok(()), true));
+    for at in [0, OBSERVER] {
+        for fault in [cut_off, Fleet::freeze, Fleet::kill, break_lock] {
+            on_fleet(observed(), |fleet| {
+                let (repaired, repairing) = tokio::sync::oneshot::channel();
+                let holder = fleet.spawn(at, async move {
+                    let client = connect().await;
+                    let guard = client.lock(NAME).await.unwrap();
+                    repairing.await.unwrap();
+                    work(client, guard).await;
+                });
+                fleet.wait(secs(3));
+
+                fault(fleet, at);
+                assert_eq!(increment(fleet, 1), 1);
+                fleet.heal();
+                fleet.start_all(&[at]);
+
+                repaired.send(()).unwrap();
+                fleet.join(holder);
+            });
+        }
+    }
+}
+
+#[test]
+fn holder_that_has_lost_its_lock_cannot_write_in_any_task() {
+    after_each_loss(async |client, _guard| {
+        let changes =
+            || [client.set(NAME, "7"), client.local().set(NAME, "7"), client.remove(NAME)];
+
+        for change in changes() {
+            assert_eq!(change.await.unwrap_err().kind(), ErrorKind::Lost);
+        }
+        for task in changes().map(|change| tokio::spawn(change.into_future())) {
+            assert_eq!(task.await.unwrap().unwrap_err().kind(), ErrorKind::Lost);
+        }
+        assert_eq!(read(&client).await, 1);
     });
 }
 
-/// Returns whether the holder on the first machine reads the counter at once, after `before` and beside a frozen member.
-fn reads_locally<T>(
-    before: impl AsyncFnOnce(&Client) -> T + 'static,
-    meanwhile: fn(&mut Fleet),
-) -> bool {
-    let mut is_local = false;
+#[test]
+fn former_holder_writes_under_a_new_grant_and_without_its_guard() {
+    after_each_loss(async |client, lost| {
+        let new = client.lock(NAME).await.unwrap();
+        assert_eq!(write(&client, 2).await, Ok(()));
+        new.release().await.unwrap();
 
-    on_fleet(Setup::of(3), |fleet| {
-        increment(fleet, 0);
-        let (frozen, freezing) = tokio::sync::oneshot::channel();
-        let reader = start_holder(fleet, 0, async |client| {
-            let _kept = before(&client).await;
-            freezing.await.unwrap();
-            client.with_timeout(secs(1)).get(NAME).await.is_ok()
-        });
-        meanwhile(fleet);
-        fleet.wait(secs(4));
-
-        fleet.freeze(2);
-        frozen.send(()).unwrap();
-        is_local = fleet.join(reader);
+        drop(lost);
+        assert_eq!(write(&client, 3).await, Ok(()));
     });
-    is_local
 }
 
 #[test]
-fn holder_reads_a_topic_locally_after_one_exchange() {
-    assert!(reads_locally(async |_| {}, |_| {}));
+fn holder_writes_after_a_restart_of_its_agent() {
+    let stop: fn(&mut Fleet, usize) = |fleet, at| fleet.stop(&[at]);
 
-    let write_under_new_lock = async |client: &Client| {
-        let guard = client.lock("other").await.unwrap();
-        write(client, 2).await.unwrap();
-        guard.release().await.unwrap();
-    };
-    assert!(reads_locally(write_under_new_lock, |_| {}));
+    for at in [0, OBSERVER] {
+        for end in [stop, Fleet::kill] {
+            on_fleet(observed(), |fleet| {
+                let writer = start_holder(fleet, at, async |client| write(&client, 1).await);
+                end(fleet, at);
+                fleet.wait(secs(1));
+                fleet.start(at);
+
+                assert_eq!(fleet.join(writer), Ok(()));
+                assert_eq!(increment(fleet, 1), 2);
+            });
+        }
+    }
 }
 
 #[test]
-fn grant_loss_restart_and_shared_lock_end_local_reads() {
-    assert!(!reads_locally(async |client| client.lock("other").await.unwrap(), |_| {}));
-    assert!(!reads_locally(async |client| client.break_lock(NAME).await.unwrap(), |_| {}));
+fn release_in_one_task_does_not_fail_the_change_of_another() {
+    on_fleet(Setup { latency: millis(60), ..Setup::of(3) }, |fleet| {
+        fleet.call(1, async |client| {
+            for delay in (0..200).step_by(20) {
+                let guard = client.lock(NAME).await.unwrap();
+                let other = tokio::spawn(client.set("other", "1").into_future());
+                sleep(millis(delay)).await;
 
-    let restart = |fleet: &mut Fleet| {
-        fleet.stop(&[0]);
-        fleet.start_all(&[0]);
-    };
-    assert!(!reads_locally(async |_| {}, restart));
-
-    let read_under_shared_lock = async |client: &Client| {
-        let guard = client.lock("other").shared().await.unwrap();
-        read(client).await;
-        guard
-    };
-    assert!(!reads_locally(read_under_shared_lock, |_| {}));
+                guard.release().await.unwrap();
+                other.await.unwrap().unwrap();
+            }
+        });
+    });
 }

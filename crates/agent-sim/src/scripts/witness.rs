@@ -528,6 +528,7 @@ fn witness_returns_although_values_keep_changing() {
         let _writer = fleet.spawn(0, async {
             let client = connect().await;
             for count in 0..1000 {
+                let client = if count % 2 == 0 { client.local() } else { client.clone() };
                 tokio::spawn(client.set("busy", count.to_string()).into_future());
                 sleep(millis(30)).await;
             }

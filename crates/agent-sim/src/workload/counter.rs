@@ -1,14 +1,10 @@
-//! Under a lock, `get` sees every earlier change. Without the lock, it admits that its value may be old.
+//! Under a lock, `get` sees every earlier change. A local `get` admits that its value may be old.
 
 use super::{
     limited::Limited,
     user::{Answer, User, index_of},
 };
-use crate::{
-    dice::Dice,
-    judge::{Excuse, Judge},
-    secs, trace,
-};
+use crate::{dice::Dice, judge::Judge, secs, trace};
 use roundelay_client::{Guard, Value};
 use std::{cell::RefCell, rc::Rc, time::Duration};
 use tokio::time::timeout;
@@ -19,7 +15,6 @@ const TIME_TO_NOTICE: Duration = secs(10);
 
 pub(super) struct Counter {
     judge: Rc<Judge>,
-    has_wrong_clocks: bool,
     /// The changes, in the order of their holders.
     writes: RefCell<Vec<Write>>,
 }
@@ -31,17 +26,14 @@ struct Write {
 }
 
 impl Counter {
-    pub(super) fn new(judge: Rc<Judge>, has_wrong_clocks: bool) -> Self {
-        Self { judge, has_wrong_clocks, writes: RefCell::default() }
+    pub(super) fn new(judge: Rc<Judge>) -> Self {
+        Self { judge, writes: RefCell::default() }
     }
 
     /// Writes the next value or removes the last one, and usually reads that before. The client holds the lock.
     pub(super) async fn advance(&self, client: &Limited, guard: &Guard, mut dice: Dice) -> bool {
-        // The second read is a local one.
-        for _ in 0..dice.pick(&[0, 1, 1, 2]) {
-            if !self.read(client).await || guard.check().is_err() {
-                return false;
-            }
+        if !dice.one_in(4) && (!self.read(client).await || guard.check().is_err()) {
+            return false;
         }
 
         // Like a service, some holders work for a while, and save their state early if they have to stop.
@@ -63,10 +55,11 @@ impl Counter {
         written.is_ok()
     }
 
-    /// Reads the value without the lock.
+    /// Reads the value of the local agent, without the lock.
     pub(super) async fn peek(&self, user: &mut User) {
         let long_ago = trace::now().saturating_sub(TIME_TO_NOTICE);
-        let Ok(value) = user.limited(&self.judge).call(|it| it.get(TOPIC)).await else { return };
+        let client = user.limited(&self.judge).local_if(true);
+        let Ok(value) = client.call(|it| it.get(TOPIC)).await else { return };
 
         if !value.as_ref().is_some_and(|value| value.may_be_old) {
             self.check("get without a warning", index_in(value), long_ago);
@@ -109,10 +102,7 @@ impl Counter {
         } else if let Some(expected) = expected
             && read < Some(expected)
         {
-            let came_late = (answer == Some(Answer::Unknown) && self.has_wrong_clocks)
-                .then_some(Excuse::FailedSetCameLate);
-            let excuse = came_late.or(self.judge.if_disks_lost(writes[expected].began));
-
+            let excuse = self.judge.if_disks_lost(writes[expected].began);
             let text =
                 format!("{call} returns the counter {value:?}, although {expected} is confirmed");
             self.judge.fail_unless(excuse, text);
@@ -133,7 +123,7 @@ mod tests {
 
     /// Returns the judge of a `get` after changes that have all got the same answer.
     fn get_after(changes: &[bool], answer: Answer, value: Option<usize>) -> Rc<Judge> {
-        let counter = Counter::new(Judge::of_three(), false);
+        let counter = Counter::new(Judge::of_three());
         for is_removal in changes {
             let index = counter.begin(*is_removal);
             counter.writes.borrow_mut()[index].answer = answer;
@@ -163,7 +153,7 @@ mod tests {
         fleet.start_all(&[0]);
         fleet.call(0, async |client| client.set(TOPIC, "0").await.unwrap());
 
-        let counter = Counter::new(Rc::clone(&fleet.judge), false);
+        let counter = Counter::new(Rc::clone(&fleet.judge));
         for _ in 0..2 {
             let index = counter.begin(SET);
             counter.writes.borrow_mut()[index].answer = Answer::Confirmed(trace::now());

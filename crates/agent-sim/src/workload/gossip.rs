@@ -54,6 +54,8 @@ struct Write {
     origin: String,
     began: Duration,
     answer: Answer,
+    /// Whether it is a value that a majority has to save before the answer.
+    needs_majority: bool,
     /// The machines whose clients have read it, each with the last time.
     readers: BTreeMap<String, Duration>,
     /// The machines whose subscribers have got each copy, with the last time.
@@ -74,6 +76,7 @@ impl Gossip {
             origin: machine.into(),
             began: trace::now(),
             answer: Answer::Unknown,
+            needs_majority: false,
             readers: BTreeMap::new(),
             copies: BTreeMap::new(),
             is_missed: false,
@@ -88,7 +91,10 @@ impl Gossip {
 
         let index = self.begin(&user.machine);
         let topic = self.topic(index);
-        let client = user.limited(&self.judge);
+        let needs_majority = self.kind == Kind::Value && user.dice.one_in(3);
+        self.writes.borrow_mut()[index].needs_majority = needs_majority;
+
+        let client = user.limited(&self.judge).local_if(!needs_majority);
         let written = match self.kind {
             Kind::Message => client.call(|it| it.publish(&topic, index.to_string())).await,
             Kind::Value => client.call(|it| it.set(&topic, index.to_string())).await,
@@ -251,7 +257,7 @@ impl Gossip {
     async fn stored(&self, user: &User) -> Result<BTreeSet<usize>, Error> {
         let mut stored = BTreeSet::new();
         if self.kind == Kind::Value {
-            let values = user.client.values(&self.pattern()).await?;
+            let values = user.client.local().values(&self.pattern()).await?;
             stored.extend(values.iter().map(|value| index_of(&value.payload)));
         } else {
             let mut stream = user.client.subscribe(&self.pattern()).once().await?;
@@ -287,6 +293,10 @@ impl Gossip {
 
     fn excuse_absence(&self, index: usize) -> Option<Excuse> {
         let write = &self.writes.borrow()[index];
+        if write.needs_majority {
+            return self.judge.if_disks_lost(write.began);
+        }
+
         let (forgets, warning): (&[Fact], _) = match self.kind {
             Kind::Message => (&[Fact::Stopped, Fact::Crashed], Fact::WarnedOfPublished),
             Kind::Value => (&[Fact::LostData], Fact::WarnedOfValues),

@@ -20,6 +20,11 @@ impl Limited {
         Self { client: client.with_timeout(limit), limit, judge: Rc::clone(judge) }
     }
 
+    /// Uses only the values of the own agent, if `is_local` is true.
+    pub(super) fn local_if(self, is_local: bool) -> Self {
+        if is_local { Self { client: self.client.local(), ..self } } else { self }
+    }
+
     pub(super) async fn call<'a, F: IntoFuture>(
         &'a self,
         call: impl FnOnce(&'a Client) -> F,

@@ -79,7 +79,7 @@ const COUNTER: Request = Request { name: "counter", ..WRITER };
 impl Locks {
     pub(super) fn new(judge: Rc<Judge>, setup: Setup) -> Self {
         Self {
-            counter: Counter::new(Rc::clone(&judge), setup.has_wrong_clocks),
+            counter: Counter::new(Rc::clone(&judge)),
             setup,
             judge,
             by_name: RefCell::default(),
