@@ -6,6 +6,7 @@ mod arguments;
 mod background;
 mod bootstrap;
 mod certificates;
+mod counting;
 mod crowd;
 mod current;
 mod defaults;
