@@ -187,6 +187,11 @@ impl Judge {
         excuse.or(self.is_added_during_partition(machine).then_some(Excuse::AddedDuringPartition))
     }
 
+    pub(crate) fn has_member_with_full_disk(&self) -> bool {
+        let full = self.members().machines.with_full_disk();
+        full.iter().any(|machine| self.is_member(machine))
+    }
+
     /// Whether a machine that is no member has had its first start during a partition that still lasts.
     fn is_added_during_partition(&self, machine: &str) -> bool {
         let entries = self.entries.borrow();

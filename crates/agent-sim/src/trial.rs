@@ -67,7 +67,13 @@ impl Trial {
 
         let probes = self.spawn_on(&machines, Workload::await_progress);
         let have_ended = |_: &Fleet| !probes.iter().any(Program::is_running);
-        let excuse = |name: &str| judge.excuse_standstill(name, is_durable);
+        let has_key = self.fleet.setup.has_key;
+        let excuse = |name: &str| {
+            let keeps_full_member = !has_key && judge.has_member_with_full_disk();
+            judge
+                .excuse_standstill(name, is_durable)
+                .or(keeps_full_member.then_some(Excuse::CannotObserve))
+        };
 
         let is_late = !self.fleet.run_until(PATIENCE, have_ended);
         if is_late && names.iter().any(|name| excuse(name).is_none()) {

@@ -42,6 +42,7 @@ pub(crate) enum Excuse {
     /// stops, the disk of another machine counts, too.
     HolderOnBadDisk,
     /// A holder has lost its lock, because its agent was removed, and cannot observe without a key.
+    /// Or a member without a key keeps its vote with a full disk, so that the group refuses messages and values.
     CannotObserve,
 
     /// A crash, or a broken link during a common stop, has cost ordered messages or their ids, and the group has announced that.

@@ -115,6 +115,10 @@ impl Machines {
         self.impaired(&[Starved, SlowDisk, FullDisk, SlowUplink, PacketLoss])
     }
 
+    pub(super) fn with_full_disk(&self) -> BTreeSet<String> {
+        self.impaired(&[FullDisk])
+    }
+
     pub(super) fn with_bad_network(&self) -> BTreeSet<String> {
         self.impaired(&[Fading, PacketLoss])
     }
