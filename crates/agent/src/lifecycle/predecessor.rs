@@ -60,7 +60,7 @@ pub(super) async fn mark_stop(dir: PathBuf, shutdown: Shutdown) {
     while matches!(mark.try_lock(), Err(TryLockError::WouldBlock)) {
         sleep(PAUSE).await;
     }
-    pending().await
+    pending::<()>().await;
 }
 
 fn is_marked(dir: &Path) -> bool {

@@ -39,7 +39,7 @@ fn across_partition(plant: Option<Plant>, writer: usize, reader: usize) -> Rc<Ju
 
 /// Returns dice that give the first call the longest time limit.
 fn patient_dice() -> Dice {
-    Dice::new((0..).find(|seed| Dice::new(*seed).below(3) == 2).unwrap())
+    Dice::new((0..100).find(|seed| Dice::new(*seed).below(3) == 2).unwrap())
 }
 
 #[test]
@@ -64,7 +64,9 @@ fn lose_value(before: &[&str], after: &[&str]) -> Rc<Judge> {
         history.end(index, Reply::Done(value));
 
         trace::advance(secs(1));
-        lost.iter().for_each(|machine| registers.judge.lose_disk(machine));
+        for machine in lost {
+            registers.judge.lose_disk(machine);
+        }
     };
 
     let value = Stored { payload: 1, version: "v1".into() };

@@ -126,11 +126,15 @@ fn later_change_wins_against_a_fast_clock() {
     group.ok(2, "set primary earlier");
 
     // The second agent gets the later change before it can learn of the earlier one.
-    [0, 2].into_iter().for_each(|index| group[index].signal("STOP"));
+    for index in [0, 2] {
+        group[index].signal("STOP");
+    }
     group.start(1, DATA).wait_for("ready");
     let later = group.spawn(1, "set primary later --timeout 2m");
     later.wait_stderr("trying again");
-    [0, 2].into_iter().for_each(|index| group[index].signal("CONT"));
+    for index in [0, 2] {
+        group[index].signal("CONT");
+    }
 
     later.pipe("").ok();
     (0..3).for_each(|index| assert_eq!(group.ok(index, "get primary --timeout 2m"), "later\n"));

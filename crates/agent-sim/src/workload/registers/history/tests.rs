@@ -49,7 +49,7 @@ fn history(groups: &[&[Exchange]]) -> History {
 }
 
 fn in_turn(calls: &[Exchange]) -> Verdict {
-    history(&Vec::from_iter(calls.chunks(1))).verdict()
+    history(&calls.chunks(1).collect::<Vec<_>>()).verdict()
 }
 
 #[test]

@@ -89,7 +89,9 @@ fn waiters_leave_room_for_holders() {
 
     // The waiters return before the holders do. A front that runs would continue its keeper.
     let paused: Vec<_> = holders.iter().flat_map(|it| [it.id().to_string(), it.child()]).collect();
-    paused.iter().for_each(|process| signal(process, "STOP"));
+    for process in &paused {
+        signal(process, "STOP");
+    }
     agent.kill();
     drop(waiters);
     agent = start(&group);
