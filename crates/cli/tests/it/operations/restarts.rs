@@ -60,6 +60,6 @@ fn last_member_warns_of_a_successor_with_less_storage() {
 
     (0..2).for_each(|index| group.remove(index).stop());
     group.ok(2, "leave");
-    group[2].wait_stderr("with less storage than this agent has; give web4 the same");
+    group[2].wait_stderr("with less storage than this agent has; start web4 without");
     group.wait_ok(3, "lock after -- true");
 }
