@@ -82,8 +82,17 @@ const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
 const LEAVERS: Content = Items(&[(1, LEAF)]);
 const ROLES: Content = Items(&[(1, Items(&[(5, LEAF), (7, LEAF)])), (3, LEAVERS), (6, LEAVERS)]);
-const VALUES: Content =
-    Items(&[(5, Items(&[(2, LEAF)])), (6, Items(&[(1, LEAF)])), (7, Items(&[(2, LEAF)]))]);
+const VALUE_STEP: Content = Items(&[
+    (3, Items(&[(1, LEAF)])),
+    (6, Items(&[(1, Items(&[(4, LEAF)]))])),
+    (7, Items(&[(2, LEAF), (4, LEAF)])),
+]);
+const VALUES: Content = Items(&[
+    (5, Items(&[(2, LEAF)])),
+    (6, Items(&[(1, LEAF)])),
+    (7, Items(&[(2, LEAF)])),
+    (12, VALUE_STEP),
+]);
 
 /// The field of `Message` for view changes.
 const CHANGE_FIELD: u32 = 6;
