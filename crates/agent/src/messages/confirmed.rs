@@ -215,11 +215,7 @@ impl Messages {
 
     async fn attempt_until_decided(&self, attempts: &mut Attempts) -> Result<Confirmed, Status> {
         let value = Arc::clone(&attempts.value);
-        // Without a majority, this ends the attempts of a client that has lost its lock.
-        if let Some(holder) = &attempts.holder {
-            holder.check().await?;
-        }
-        self.check_change(&value).await?;
+        self.check_change(&value, attempts.holder.as_ref()).await?;
 
         loop {
             // K12: the base is older than this check, and the next holder begins after it. So this attempt cannot replace
@@ -254,10 +250,15 @@ impl Messages {
     }
 
     /// Reads the topic first where a submitted change would have an unknown outcome, or might be a mistake.
-    async fn check_change(&self, value: &Value) -> Result<(), Status> {
+    async fn check_change(&self, value: &Value, holder: Option<&Holder>) -> Result<(), Status> {
         let may_be_pattern = value.payload.is_none() && value.topic.as_str().contains('*');
         if self.group.has(Need::Majority) && !may_be_pattern {
             return Ok(());
+        }
+
+        // Without a majority, the read fails. This ends the attempts of a client that has lost its lock.
+        if let Some(holder) = holder {
+            holder.check().await?;
         }
 
         let topic = value.topic.to_string();
@@ -284,7 +285,7 @@ impl Messages {
     }
 }
 
-/// Returns the number by which the members recognize all attempts at a change.
+/// Returns the id of a change. It is the same in all attempts, so the members can recognize a repetition.
 fn change_id(id: Option<MessageId>, content: Option<&Bytes>) -> u64 {
     let Some(id) = id else { return random_id() };
 

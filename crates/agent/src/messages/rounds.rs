@@ -64,7 +64,7 @@ impl Messages {
         }
     }
 
-    /// Returns None if the node becomes an observer, for which no round ends.
+    /// Returns None if the node becomes an observer, because observers take no part in rounds.
     pub(super) async fn while_member<T>(&self, round: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
