@@ -227,7 +227,7 @@ impl Messages {
 
             let lost_before = attempts.lost_counter;
             attempts.lost_counter.get_or_insert(value.version.counter());
-            let answer = match self.submit_change(&change).await {
+            let answer = match self.submit_change(&change, attempts.seen.version).await {
                 Err(error) if Failure::of(&error).is_uncertain() => {
                     self.unless_closed(sleep(RETRY_DELAY)).await?;
                     continue;

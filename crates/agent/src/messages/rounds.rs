@@ -73,14 +73,16 @@ impl Messages {
         }
     }
 
-    /// Makes one attempt at a change. An error says whether the change may have taken effect.
+    /// Makes one attempt at a change of a topic whose last known version is `seen`. An error says whether the change may
+    /// have taken effect.
     pub(super) async fn submit_change(
         &self,
         change: &Change,
+        seen: Option<Version>,
     ) -> Result<v1::ChangeValueResponse, Status> {
         let own = |change| self.change_here(change);
         let relayed = |mut member: Client, change| async move {
-            member.change_value(to_request(&change)).await
+            member.change_value(to_request(&change, seen)).await
         };
         self.at_members(Policy::CheckedWrite, change.clone(), own, relayed).await
     }
@@ -145,7 +147,16 @@ pub(super) fn to_bytes(version: Option<Version>) -> Bytes {
     version.map(|version| version_bytes(version.to_number())).unwrap_or_default()
 }
 
-fn to_request(Change { value, base }: &Change) -> v1::ChangeValueRequest {
+/// A relayed change always has a base (K17). Suppose that the network delays it, the observer repeats it through another
+/// member, and the first attempt arrives after the members have forgotten the second. It would undo all later changes.
+fn to_request(Change { value, base }: &Change, seen: Option<Version>) -> v1::ChangeValueRequest {
+    let (base, allows_later) = match *base {
+        Base::Any => (seen, true),
+        Base::Since(version) => (Some(version), true),
+        Base::Blank => (None, false),
+        Base::Version(version) => (Some(version), false),
+    };
+
     v1::ChangeValueRequest {
         id: value.version.writer(),
         topic: value.topic.to_string(),
@@ -153,16 +164,14 @@ fn to_request(Change { value, base }: &Change) -> v1::ChangeValueRequest {
         origin: value.origin.to_string(),
         time_ms: value.time_ms,
         counter: value.version.counter(),
-        base: match *base {
-            Base::Any => None,
-            Base::Blank => Some(Bytes::new()),
-            Base::Version(version) => Some(to_bytes(Some(version))),
-        },
+        base: to_bytes(base),
+        allows_later,
     }
 }
 
 fn to_change(request: v1::ChangeValueRequest) -> Result<Change, Status> {
-    let v1::ChangeValueRequest { id, topic, payload, origin, time_ms, counter, base } = request;
+    let v1::ChangeValueRequest { id, topic, payload, origin, time_ms, counter, base, allows_later } =
+        request;
     let origin = Name::new(&origin).map_err(invalid)?;
     if counter >= COUNTER_MAX || payload.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
         return Err(invalid("the version or the value is too large"));
@@ -171,6 +180,9 @@ fn to_change(request: v1::ChangeValueRequest) -> Result<Change, Status> {
     // Without the copy, the value would keep the whole buffer of its call.
     let payload = payload.map(|payload| Bytes::copy_from_slice(&payload));
     let value = Value::new(to_topic(&topic)?, Version::new(counter, id), origin, time_ms, payload);
-    let base = base.map(|base| to_version(&base)).transpose()?;
-    Ok(Change { value: Arc::new(value), base: base.map_or(Base::Any, Base::of) })
+    let base = match to_version(&base)? {
+        Some(version) if allows_later => Base::Since(version),
+        version => Base::of(version),
+    };
+    Ok(Change { value: Arc::new(value), base })
 }

@@ -1367,8 +1367,11 @@ pub struct ChangeValueRequest {
     #[prost(uint64, tag = "6")]
     pub counter: u64,
     /// Make the change only if the last change of the topic has this version. Empty: only if there is none.
-    #[prost(bytes = "bytes", optional, tag = "7")]
-    pub base: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", tag = "7")]
+    pub base: ::prost::bytes::Bytes,
+    /// Also make it after later changes, if the members remember all of them.
+    #[prost(bool, tag = "8")]
+    pub allows_later: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeValueResponse {
@@ -2747,7 +2750,7 @@ pub mod agent_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
-        /// when a majority of the members has saved the value. After 10 seconds, the call fails, and may be repeated with its
+        /// when all members have saved the value. After 10 seconds, the call fails, and may be repeated with its
         /// id. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000 topics or 64 MiB of values.
         pub async fn retain(
             &mut self,
@@ -3514,7 +3517,7 @@ pub mod agent_server {
             request: tonic::Request<super::ListenRequest>,
         ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
         /// Like Publish, and makes the message the value of its topic, which every agent keeps without a time limit. Answers
-        /// when a majority of the members has saved the value. After 10 seconds, the call fails, and may be repeated with its
+        /// when all members have saved the value. After 10 seconds, the call fails, and may be repeated with its
         /// id. A value has at most 1 MiB. Fails with RESOURCE_EXHAUSTED beyond 100,000 topics or 64 MiB of values.
         async fn retain(
             &self,

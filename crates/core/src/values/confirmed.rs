@@ -24,6 +24,8 @@ pub enum Base {
     Blank,
     /// The value or removal of the topic has this version.
     Version(Version),
+    /// The topic has this version, or the sequencer remembers all changes since then (K17).
+    Since(Version),
 }
 
 /// How a change has ended.

@@ -541,6 +541,7 @@ pub struct SubmittedValue {
     /// Whether the last change of the topic has to be "base". Without a base, there must be none.
     #[prost(bool, tag = "2")]
     pub has_condition: bool,
+    /// Without a condition, the sequencer has to remember all changes since this version, if it is set.
     #[prost(message, optional, tag = "3")]
     pub base: ::core::option::Option<Version>,
 }

@@ -136,6 +136,11 @@ impl Sequence {
         self.member = member;
         self.requests.on_view(has_left, cx);
 
+        // A node misses the changes that are made without it.
+        if has_left {
+            self.recent = Recent::default();
+        }
+
         // The last batch may be confirmed, and yet be in no table of this view. So it cannot wait for the next request.
         if self.batch.is_some() {
             self.requests.ask_for_round();

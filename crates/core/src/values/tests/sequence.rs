@@ -81,6 +81,25 @@ fn repetition_gets_the_first_version_also_after_a_replacement_or_a_restart() {
 }
 
 #[test]
+fn late_attempt_needs_a_sequencer_that_remembers_all_changes_since_its_base() {
+    let since = Base::Since(Version::new(1, 11));
+    let mut node = loaded(Vec::new());
+    let changes =
+        vec![change(1, 11, 0, Base::Any), change(2, 12, 1, Base::Any), change(3, 13, 0, Base::Any)];
+    decide(&mut node, changes);
+    assert_eq!(outcomes(node.command(change(4, 14, 0, since))), [done(3, 14, true)]);
+    node.command(change(5, 15, 0, Base::Any));
+
+    let moved = [Outcome::Moved { version: Some(Version::new(4, 15)), has_value: true }];
+    assert_eq!(decide(&mut loaded(all(&node.machine)), vec![change(1, 14, 0, since)]), moved);
+
+    let mut effects = Vec::new();
+    node.machine.on_view(None, id(0), &mut Context::new(node.now, &mut node.rng, &mut effects));
+    install(&mut node, 3, 1);
+    assert_eq!(outcomes(node.command(change(6, 16, 0, since))), moved);
+}
+
+#[test]
 fn withdrawn_change_is_neither_submitted_again_nor_answered() {
     let mut node = loaded(Vec::new());
     install(&mut node, 1, 2);

@@ -47,6 +47,7 @@ impl Random {
             0 => {
                 let change = |value| {
                     let base = self.maybe(|it| Base::of(it.maybe(Self::version)));
+                    let base = base.or_else(|| self.maybe(Self::version).map(Base::Since));
                     Change { value, base: base.unwrap_or(Base::Any) }
                 };
                 Step::Submit { number: round, changes: values.into_iter().map(change).collect() }

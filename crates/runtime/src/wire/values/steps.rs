@@ -70,15 +70,27 @@ fn from_values(values: &[Arc<Value>]) -> Vec<v1::TopicValue> {
 }
 
 fn from_change(Change { value, base }: &Change) -> v1::SubmittedValue {
-    let has_condition = *base != Base::Any;
-    let base = if let Base::Version(version) = base { Some(from_version(*version)) } else { None };
-    v1::SubmittedValue { value: Some(from_value(value)), has_condition, base }
+    let version = match *base {
+        Base::Any | Base::Blank => None,
+        Base::Version(version) | Base::Since(version) => Some(version),
+    };
+    v1::SubmittedValue {
+        value: Some(from_value(value)),
+        has_condition: matches!(base, Base::Blank | Base::Version(_)),
+        base: version.map(from_version),
+    }
 }
 
 fn to_change(change: &v1::SubmittedValue) -> Checked<Change> {
     let value = to_value(required(change.value.as_ref(), "value")?)?;
     let version = change.base.map(to_version).transpose()?;
-    Ok(Change { value, base: if change.has_condition { Base::of(version) } else { Base::Any } })
+
+    let base = if change.has_condition {
+        Base::of(version)
+    } else {
+        version.map_or(Base::Any, Base::Since)
+    };
+    Ok(Change { value, base })
 }
 
 #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of refusal needs an arm")]

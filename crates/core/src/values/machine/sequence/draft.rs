@@ -13,7 +13,7 @@ use alloc::{
 /// A member remembers this many changes, for clients that repeat one after a lost answer.
 const RECENT_MAX: usize = 16_384;
 
-/// The versions of the last changes, by their ids.
+/// The versions of the last changes, by their ids. No change is missing after the oldest one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Recent {
     versions: BTreeMap<u64, Version>,
@@ -74,7 +74,7 @@ impl<'a> Draft<'a> {
         if let Some(version) = earlier.or(last_version.filter(|it| it.writer() == id)) {
             return Outcome::Repeated(version);
         }
-        if *base != Base::Any && *base != Base::of(last_version) {
+        if !self.allows(*base, last_version) {
             return Outcome::Moved { version: last_version, has_value: last_size.is_some() };
         }
         match self.usage.replace(last_size, value.content_size(), 1) {
@@ -88,5 +88,16 @@ impl<'a> Draft<'a> {
         self.newest.insert(value.topic.clone(), Arc::clone(&value));
         self.values.push(value);
         Outcome::Done { version, had_value: last_size.is_some() }
+    }
+
+    fn allows(&self, base: Base, last: Option<Version>) -> bool {
+        match base {
+            Base::Any => true,
+            Base::Blank | Base::Version(_) => base == Base::of(last),
+            // Another attempt can only have taken effect after that version, so `decide` would have found it.
+            Base::Since(seen) => {
+                last == Some(seen) || self.committed.find(seen.writer()) == Some(seen)
+            }
+        }
     }
 }

@@ -102,7 +102,8 @@ impl History {
         }
 
         let replaced = self.current.insert(value.topic.clone(), value.version);
-        self.require(base == Base::Any || base == Base::of(replaced), Violation::BrokenCondition);
+        let is_allowed = matches!(base, Base::Any | Base::Since(_)) || base == Base::of(replaced);
+        self.require(is_allowed, Violation::BrokenCondition);
         self.require(replaced < Some(value.version), Violation::OutOfOrder);
         self.require(!is_void, Violation::Resurrected);
     }

@@ -190,7 +190,12 @@ impl World {
         let payload = (!id.is_multiple_of(5)).then(|| Bytes::from_static(b"x"));
         let value = Value::new(topic(number), Version::new(clock, id), name(node), clock, payload);
 
-        let base = if is_swap { self.base_at(node, &value) } else { Base::Any };
+        // Every second change comes from an observer.
+        let base = match self.base_at(node, &value) {
+            base if is_swap => base,
+            Base::Version(seen) if id.is_multiple_of(2) => Base::Since(seen),
+            _ => Base::Any,
+        };
         self.request(node, Some(Change { value: Arc::new(value), base }));
     }
 
@@ -274,12 +279,11 @@ impl World {
     }
 
     /// An agent without a majority gives up its changes. So an attempt does not wait outside the group while another one
-    /// takes effect, which only the limited memory of the sequencer could detect.
+    /// takes effect, which only the limited memory of the sequencer could detect. That of an observer can arrive at any time.
     fn withdraw_repeated(&mut self, node: usize) {
         for (ticket, request) in self.history.open.clone() {
-            if request.node == node
-                && request.change.is_some_and(|it| self.history.is_repeated(&it))
-            {
+            let own = request.change.filter(|it| !matches!(it.base, Base::Since(_)));
+            if request.node == node && own.is_some_and(|it| self.history.is_repeated(&it)) {
                 self.withdraw(ticket);
             }
         }
