@@ -181,7 +181,7 @@ def test_forked_child_names_a_block_until_it_is_released(store: Store) -> None:
 
 
 def test_change_names_the_inherited_grants(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("ROUNDELAY_GRANTS", f"{AGENT:016x} 8 a\nnonsense\n{AGENT:016x} 9 b c")
+    monkeypatch.setenv("ROUNDELAY_GRANTS", f"{AGENT:016x} 8 a\n{AGENT:016x} 9 b c")
     write()
     monkeypatch.setenv("ROUNDELAY_LOCK", "b c")
     write()
@@ -189,6 +189,15 @@ def test_change_names_the_inherited_grants(store: Store, monkeypatch: pytest.Mon
         write()
 
     assert store.named() == ["", "a8 b c9", "a1 b c9"]
+
+
+def test_damaged_grants_prevent_a_change(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ROUNDELAY_LOCK", "a")
+    monkeypatch.setenv("ROUNDELAY_GRANTS", f"{AGENT:016x} 8 a\nnonsense")
+    with pytest.raises(ValueError, match="ROUNDELAY_GRANTS is damaged"):
+        write()
+
+    assert store.named() == []
 
 
 def test_refusal_is_final(store: Store) -> None:

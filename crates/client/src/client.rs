@@ -193,7 +193,7 @@ impl Client {
 
     /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.
     ///
-    /// The call returns when a majority has saved the value. It fails with [`Lost`](crate::ErrorKind::Lost) if the
+    /// The call returns when the members have saved the value. It fails with [`Lost`](crate::ErrorKind::Lost) if the
     /// calling task still has the [`Guard`](crate::Guard) of a lost lock, and its time to stop is over. For a task that
     /// has acquired no guard, all guards of this client and its clones count.
     ///

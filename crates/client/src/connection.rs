@@ -33,7 +33,7 @@ use std::{
     net::IpAddr,
     path::Path,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
     time::Duration,
 };
@@ -51,6 +51,8 @@ use tonic::{
 /// The time limit for a call that a working agent answers at once.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// For this long after an answer, the agent counts as running.
+const RECENT: Duration = Duration::from_millis(5);
 /// The pause before the next attempt while the queue of a socket is full.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// Only agents on other machines are pinged. Without pings, a call would wait forever after a power
@@ -82,7 +84,12 @@ pub struct Agent {
     pub has_credentials: bool,
     /// Until this time, calls also wait for an agent that does not respond.
     pub waits_until: Option<Instant>,
+    pub(crate) last_answer: LastAnswer,
 }
+
+/// When the agent last answered a write on one connection.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LastAnswer(Arc<Mutex<Option<Instant>>>);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the client has no key")]
@@ -100,6 +107,18 @@ impl MemberTarget {
     /// The member at `address`, which is called with the credentials of `node`.
     pub fn new(node: &roundelay::Node, address: String) -> Self {
         Self { address, credentials: node.credentials() }
+    }
+}
+
+impl LastAnswer {
+    pub(crate) fn note(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Whether a new question would tell no more about the agent than that answer.
+    pub(crate) fn is_recent(&self) -> bool {
+        let time = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        time.is_some_and(|time| time.elapsed() < RECENT)
     }
 }
 
@@ -167,6 +186,7 @@ impl Agent {
             is_here: true,
             has_credentials: false,
             waits_until: None,
+            last_answer: LastAnswer::default(),
         })
     }
 
@@ -199,6 +219,7 @@ impl Agent {
                 is_here,
                 has_credentials: false,
                 waits_until: None,
+                last_answer: LastAnswer::default(),
             });
         };
 
@@ -215,7 +236,15 @@ impl Agent {
         };
 
         let calls = handshake(Box::new(stream), is_here).await.map_err(refused)?;
-        Ok(Self { address, calls, socket, is_here, has_credentials: true, waits_until: None })
+        Ok(Self {
+            address,
+            calls,
+            socket,
+            is_here,
+            has_credentials: true,
+            waits_until: None,
+            last_answer: LastAnswer::default(),
+        })
     }
 
     /// The answer of the agent if it does not serve this connection.

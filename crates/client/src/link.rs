@@ -251,6 +251,16 @@ impl Link {
         self.greet(v1::StatusRequest { local: true }).await
     }
 
+    /// Checks that the agent runs, unless it has just answered a write. So a series of writes takes one call each.
+    pub(crate) async fn check_running(&mut self) -> anyhow::Result<()> {
+        if self.agent.last_answer.is_recent() {
+            self.has_answered = true;
+        } else {
+            self.local_status().await?;
+        }
+        Ok(())
+    }
+
     /// Reads the status. A brief patience does not wait for an agent that is frozen from the start.
     pub(crate) async fn greet(
         &mut self,

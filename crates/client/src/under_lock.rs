@@ -1,6 +1,10 @@
 //! Names the grants under which a change of a value begins, so that the agent can refuse it after their end (K12).
 
-use crate::{api::v1, boot, explanation::Explanation};
+use crate::{
+    api::v1,
+    boot,
+    explanation::{Explanation, Misconfigured},
+};
 use std::{
     collections::BTreeMap,
     env,
@@ -17,11 +21,16 @@ pub const FENCE: &str = "ROUNDELAY_FENCE";
 /// The environment variable with the grants of all enclosing commands, one per line, outermost first.
 pub const GRANTS: &str = "ROUNDELAY_GRANTS";
 
+const DAMAGED: &str = "$ROUNDELAY_GRANTS is damaged, so the agent cannot check the lock; pass that variable on \
+                       unchanged, or unset $ROUNDELAY_LOCK if this process needs no lock";
+
 /// The grants under which one change has begun.
 #[derive(Debug)]
 pub(crate) struct UnderLock {
     pub(crate) began_ns: u64,
     grants: Vec<Arc<Grant>>,
+    /// Whether an inherited grant is unreadable.
+    is_damaged: bool,
 }
 
 /// A grant of this process or of an enclosing command.
@@ -40,16 +49,19 @@ impl UnderLock {
     /// Describes a change that begins now, under the inherited grants and these ones, which are sorted by age.
     pub(crate) fn begin(own: impl IntoIterator<Item = Arc<Grant>>) -> Self {
         let began_ns = boot::nanos(boot::now());
-        let inherited = inherited().into_iter().map(Grant::new);
+        let inherited: Option<Vec<_>> = inherited().lines().map(parse).collect();
+        let is_damaged = inherited.is_none();
+        let inherited = inherited.into_iter().flatten().map(Grant::new);
 
         // A new grant of a lock replaces a lost one.
         let by_lock = |grant: Arc<Grant>| ((grant.id.agent, grant.id.lock.clone()), grant);
         let newest: BTreeMap<_, _> = inherited.chain(own).map(by_lock).collect();
-        Self { began_ns, grants: newest.into_values().collect() }
+        Self { began_ns, grants: newest.into_values().collect(), is_damaged }
     }
 
-    pub(crate) fn grants(&self) -> Vec<v1::Grant> {
-        self.grants.iter().map(|grant| grant.id.clone()).collect()
+    pub(crate) fn grants(&self) -> anyhow::Result<Vec<v1::Grant>> {
+        anyhow::ensure!(!self.is_damaged, Misconfigured::new(DAMAGED));
+        Ok(self.grants.iter().map(|grant| grant.id.clone()).collect())
     }
 
     /// Leaves out the guards that the program has released in order. Returns whether there were any.
@@ -81,13 +93,14 @@ pub fn runs_under_lock() -> bool {
 
 /// Returns the value of [`GRANTS`] for a command that this process runs under a further grant.
 pub fn grants_with(grant: v1::Grant) -> String {
-    let line = |v1::Grant { agent, lock, fence }| format!("{agent:016x} {fence} {lock}\n");
-    inherited().into_iter().chain([grant]).map(line).collect()
+    let v1::Grant { agent, lock, fence } = grant;
+    let own = format!("{agent:016x} {fence} {lock}");
+    inherited().lines().chain([own.as_str()]).flat_map(|line| [line, "\n"]).collect()
 }
 
-fn inherited() -> Vec<v1::Grant> {
-    let lines = env::var(GRANTS).ok().filter(|_| runs_under_lock());
-    lines.unwrap_or_default().lines().filter_map(parse).collect()
+fn inherited() -> String {
+    let lines = env::var_os(GRANTS).filter(|_| runs_under_lock());
+    lines.unwrap_or_default().to_string_lossy().into_owned()
 }
 
 fn parse(line: &str) -> Option<v1::Grant> {

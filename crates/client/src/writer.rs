@@ -63,9 +63,9 @@ pub enum Retention {
 /// How a change of a value takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// A majority saves it.
+    /// The members save it.
     Confirmed,
-    /// A majority saves it if the value has this version. None stands for a topic without a value.
+    /// The members save it if the value has this version. None stands for a topic without a value.
     Conditional(Option<Version>),
     /// The local agent saves it, and gossip spreads it.
     Local,
@@ -228,7 +228,13 @@ impl Writer {
     /// Learns whether the agent can recognize a repetition. This also finds a connection that has ended, on which a
     /// write would have an unknown outcome.
     async fn prepare(&self, link: &mut Link) -> anyhow::Result<()> {
-        let status = link.local_status().await?;
+        let status = if matches!(self.channel, Channel::Order) {
+            link.local_status().await?
+        } else {
+            link.check_running().await?;
+            v1::StatusResponse::default()
+        };
+
         self.series().prepare(&status);
         Ok(())
     }
@@ -297,7 +303,7 @@ impl Writer {
         let published = if *retention == Retention::None {
             self.write(link, listener, calls.publish(message)).await?
         } else {
-            let request = self.change(message, *retention, *mode);
+            let request = self.change(message, *retention, *mode)?;
             self.write(link, listener, calls.retain(request)).await?
         };
 
@@ -316,11 +322,11 @@ impl Writer {
         message: v1::PublishRequest,
         retention: Retention,
         mode: Mode,
-    ) -> v1::RetainRequest {
+    ) -> anyhow::Result<v1::RetainRequest> {
         let under_lock = self.under_lock();
-        let grants = under_lock.grants();
+        let grants = under_lock.grants()?;
 
-        v1::RetainRequest {
+        Ok(v1::RetainRequest {
             message: Some(message),
             remove: retention == Retention::Remove,
             local: mode == Mode::Local,
@@ -330,7 +336,7 @@ impl Writer {
             began_ns: under_lock.began_ns,
             began_ms: self.series().began_ms,
             deadline_ns: 0,
-        }
+        })
     }
 
     /// Passes on the answers for the next messages.
@@ -363,7 +369,9 @@ impl Writer {
         let is_refused = answer.as_ref().is_err_and(|it| !Failure::of(it).is_uncertain());
         self.has_open_call.store(!is_refused, Ordering::Relaxed);
 
-        Ok(self.check(link, answer, 1)?.into_inner())
+        let answer = self.check(link, answer, 1)?;
+        link.agent.last_answer.note();
+        Ok(answer.into_inner())
     }
 }
 

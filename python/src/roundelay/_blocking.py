@@ -214,7 +214,7 @@ def set(
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Sets the value of a topic, and returns once a majority has saved it. It must not be empty.
+    """Sets the value of a topic, and returns once the members have saved it. It must not be empty.
 
     After `OutcomeUnknown`, the change may have taken effect. `publish` explains the other options.
 

@@ -127,8 +127,18 @@ def _inherited_grants() -> list[Grant]:
     if not os.environ.get("ROUNDELAY_LOCK"):
         return []
 
-    lines = re.findall(r"^([0-9a-f]{16}) ([0-9]{1,20}) (.+)$", os.environ.get("ROUNDELAY_GRANTS", ""), re.M)
-    return [Grant(int(agent, 16), name, int(fence)) for agent, fence, name in lines if int(fence) < 1 << 64]
+    lines = os.environ.get("ROUNDELAY_GRANTS", "").split("\n")
+    return [_parse_grant(line) for line in lines if line]
+
+
+def _parse_grant(line: str) -> Grant:
+    found = re.fullmatch(r"([0-9a-f]{16}) ([0-9]{1,20}) (.+)", line)
+    if not found or int(found[2]) >= 1 << 64:
+        raise ValueError(
+            "$ROUNDELAY_GRANTS is damaged, so the agent cannot check the lock; pass that variable on "
+            "unchanged, or unset $ROUNDELAY_LOCK if this process needs no lock"
+        )
+    return Grant(int(found[1], 16), found[3], int(found[2]))
 
 
 def _is_in_pool(thread: threading.Thread) -> bool:

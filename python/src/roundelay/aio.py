@@ -219,7 +219,7 @@ async def set(
     timeout: float | None = None,
     agent: _api.Address | None = None,
 ) -> Receipt:
-    """Sets the value of a topic, and returns once a majority has saved it. It must not be empty."""
+    """Sets the value of a topic, and returns once the members have saved it. It must not be empty."""
     change = ChangeOptions(local, if_version, if_absent)
     return await _run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent), change))
 

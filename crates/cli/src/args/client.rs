@@ -223,7 +223,7 @@ Examples:
   roundelay set load/web1 0.7 --local
   roundelay publish config/workers --remove
 
-The command succeeds when a majority has saved the value. `roundelay get` then prints it on any machine, and subscribers \
+The command succeeds when the members have saved the value. `roundelay get` then prints it on any machine, and subscribers \
 receive it. An empty input is refused, because it usually comes from a command that has failed.
 
 Exit codes: 0 set; 6 the condition does not hold; 3 no agent; 4 timeout; 1 any other failure. The error says so if the \

@@ -50,6 +50,16 @@ fn start_slow_set(group: &Group, index: usize, holder: &Holder) -> Process {
 }
 
 #[test]
+fn damaged_grants_prevent_a_change() {
+    let group = agents(1, 0);
+    let variables = [("ROUNDELAY_LOCK", "state"), ("ROUNDELAY_GRANTS", "state")];
+
+    let mut set = Process::spawn(group.command(0, "set state stale").envs(variables));
+    set.finish().reports(2, "$ROUNDELAY_GRANTS is damaged");
+    group.spawn(0, "get state").finish().reports(5, "there is no value");
+}
+
+#[test]
 fn command_cannot_write_after_its_lock_was_broken() {
     let group = agents(2, 1);
 
