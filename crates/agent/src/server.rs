@@ -1,5 +1,7 @@
 //! Accepts the connections of clients. Programs use gRPC, browsers and probes use HTTP.
 
+mod answers;
+mod budget;
 mod confinement;
 pub(crate) mod discovery;
 pub(crate) mod entrance;
@@ -8,9 +10,11 @@ pub(crate) mod router;
 pub(crate) mod service;
 mod slot;
 mod socket;
+pub(crate) mod uploads;
 pub(crate) mod waiting;
 
 use crate::admission::{Admission, Caller, Origin, Room};
+use budget::Budgets;
 use confinement::Confinement;
 use entrance::pause_after;
 use futures_util::future::OptionFuture;
@@ -44,6 +48,11 @@ use tokio::{
 const CALLS_MAX: u32 = 16_384;
 /// The largest header of a call, in bytes.
 const HEADER_BYTES_MAX: u32 = 8 << 10;
+/// The bytes of a call that the agent buffers before it reads them. Other machines need more to fill their link.
+const LOCAL_UNREAD_BYTES: u32 = 256 << 10;
+const REMOTE_UNREAD_BYTES: u32 = 1 << 20;
+/// The same for a connection. Calls that wait for their turn must not use it up, or the one whose turn it is would stall.
+const ALL_UNREAD_BYTES: u32 = 1 << 30;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The lifetime of an unauthenticated or surplus connection, which is enough for a probe or a refusal.
@@ -69,6 +78,7 @@ pub(crate) struct Server {
     stage: watch::Sender<Stage>,
     /// Each connection holds a permit.
     permits: Arc<Semaphore>,
+    budgets: Arc<Budgets>,
     closing: Shutdown,
 }
 
@@ -83,6 +93,7 @@ impl Server {
             permits: Arc::new(Semaphore::new(admission.capacity.connections())),
             admission: Arc::new(admission),
             stage: watch::Sender::new(Stage::Starting),
+            budgets: Arc::default(),
             closing: Shutdown::new(),
         };
 
@@ -222,6 +233,7 @@ impl Server {
             origin,
             closed_by_agent: Arc::default(),
             confinement: Confinement::default(),
+            budgets: Arc::clone(&self.budgets),
         }
     }
 }
@@ -253,9 +265,17 @@ fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
             .max_concurrent_streams(UNAUTHENTICATED_CALLS_MAX)
             .initial_connection_window_size(UNAUTHENTICATED_BYTES_MAX);
     } else {
+        let is_local = router.origin.caller == Caller::Local;
+
         // The locks of a client share a connection, which has to outlast a burst of cancelled requests.
         builder
             .http2()
+            .initial_stream_window_size(if is_local {
+                LOCAL_UNREAD_BYTES
+            } else {
+                REMOTE_UNREAD_BYTES
+            })
+            .initial_connection_window_size(ALL_UNREAD_BYTES)
             .max_pending_accept_reset_streams(CALLS_MAX as usize)
             .max_local_error_reset_streams(None);
     }

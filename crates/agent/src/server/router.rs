@@ -1,10 +1,13 @@
 //! Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
 
 use super::{
+    answers,
+    budget::Budgets,
     confinement::Confinement,
     needs,
     service::{Calls, Service},
     slot::Slot,
+    uploads,
     waiting::Waiting,
 };
 use crate::{
@@ -12,17 +15,22 @@ use crate::{
     locks::call::ClosedByAgent,
 };
 use axum::Router;
-use futures_util::future::{BoxFuture, FutureExt as _};
-use http::{Request, Response, Version, header};
+use futures_util::{
+    StreamExt as _,
+    future::{BoxFuture, FutureExt as _},
+    stream,
+};
+use http::{Request, Response, Uri, Version, header};
 use hyper::body::Incoming;
 use roundelay_agent_core::readiness::Reaction;
 use roundelay_client::api::{
     ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX, protocol, refused, unavailable,
-    v1::agent_server::AgentServer,
+    v1::agent_server::{Agent as _, AgentServer},
 };
 use std::{
     convert::Infallible,
     future::{pending, ready},
+    mem::take,
     ops::ControlFlow,
     sync::Arc,
     task::{Context, Poll},
@@ -58,6 +66,7 @@ pub(crate) struct ConnectionRouter {
     pub(crate) origin: Origin,
     pub(crate) closed_by_agent: ClosedByAgent,
     pub(super) confinement: Confinement,
+    pub(super) budgets: Arc<Budgets>,
 }
 
 impl tower::Service<Request<Incoming>> for ConnectionRouter {
@@ -126,11 +135,7 @@ impl ConnectionRouter {
 
         let service =
             Service { calls, admission: Some(self.slot), closed_by_agent: self.closed_by_agent };
-        let mut agent = AgentServer::new(service)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(ANSWER_BYTES_MAX);
-        let Ok(answer) = agent.call(request).await;
-        with_outcome(answer)
+        with_outcome(dispatch(service, &self.budgets, request).await)
     }
 
     /// Waits for a stage that has the wanted part.
@@ -169,9 +174,51 @@ impl Stage {
     }
 }
 
+/// Makes a call. Its large requests and answers wait for their turn.
+async fn dispatch(
+    service: Service,
+    budgets: &Budgets,
+    mut request: Request<Body>,
+) -> Response<Body> {
+    let uri = request.uri().clone();
+    let name = name_of(&uri);
+    let budget = match name {
+        "Publish" | "PublishStream" => &budgets.published,
+        "Send" | "SendStream" => &budgets.sent,
+        _ => &budgets.other_requests,
+    };
+
+    let (body, turn) =
+        uploads::in_turn(take(request.body_mut()), budget.clone(), name.ends_with("Stream"));
+    *request.body_mut() = body;
+    request.extensions_mut().insert(turn.clone());
+
+    let budget = budgets.answers.clone();
+    let values = async |request| {
+        Ok(service.values(request).await?.map(|page| stream::iter([Ok(page)]).boxed()))
+    };
+    match name {
+        "Listen" => answers::serve(request, budget, |it| service.listen(it)).await,
+        "Subscribe" => answers::serve(request, budget, |it| service.subscribe(it)).await,
+        "Deliveries" => answers::serve(request, budget, |it| service.deliveries(it)).await,
+        "Values" => answers::serve(request, budget, values).await,
+        _ => {
+            let mut agent = AgentServer::new(service.clone())
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(ANSWER_BYTES_MAX);
+            let Ok(answer) = agent.call(request).await;
+            answer
+        }
+    }
+}
+
+fn name_of(call: &Uri) -> &str {
+    call.path().rsplit('/').next().unwrap_or_default()
+}
+
 /// Refuses a call that its caller may not make, that has no room, or whose need the agent cannot meet.
 fn check(calls: &Calls, slot: &Slot, request: &Request<Body>) -> Result<(), Status> {
-    let name = request.uri().path().rsplit('/').next().unwrap_or_default();
+    let name = name_of(request.uri());
     let need = needs::of(name)
         .ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
     if needs::is_for_agents(name) {

@@ -4,6 +4,7 @@ mod facts;
 mod membership;
 
 use super::{
+    answers::Items,
     confinement::{Confinement, LockUse},
     slot::Slot,
 };
@@ -31,10 +32,7 @@ use crate::{
     messages::{Messages, streaming, subscription},
     status::{StatusSource, examine::Examiner},
 };
-use futures_util::{
-    StreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures_util::{StreamExt as _, stream};
 use roundelay::{ForgetError, Name, Node};
 use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
@@ -200,9 +198,6 @@ impl Service {
         Ok(answer)
     }
 }
-
-/// A response stream.
-type Items<T> = BoxStream<'static, Result<T, Status>>;
 
 #[tonic::async_trait]
 impl v1::agent_server::Agent for Service {
