@@ -34,13 +34,20 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
+    time::Duration,
 };
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::{
+    sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    time::Instant,
+};
 
 /// Names the data in log lines.
 const CONTENT: &str = "the retained values";
 /// The file exists once a topic has had a value.
 pub(super) const FILE: &str = "values.redb";
+/// How long changes wait for a batch or a confirmation. In a busy group, the next batch follows right after the values of
+/// the last one, and would otherwise have to wait for their write.
+const LINGER: Duration = Duration::from_millis(5);
 
 /// The file of a running node. Dropping it waits until the last change is written.
 pub(crate) struct ValueFile {
@@ -79,6 +86,8 @@ struct Writer {
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
+    /// When the oldest of those has to be written.
+    due: Option<Instant>,
     /// The last batch and the last mark, until they are on disk.
     batch: Option<Batch>,
     mark: Option<u64>,
@@ -105,6 +114,7 @@ impl ValueFile {
             dir_check,
             database: None,
             unsaved: BTreeMap::new(),
+            due: None,
             batch: None,
             mark: None,
             durable: reports,
@@ -168,15 +178,21 @@ impl Store for Writer {
 
     fn add(&mut self, job: Job) {
         match job {
-            Job::Change(topic, value) => _ = self.unsaved.insert(topic, value),
+            Job::Change(topic, value) => {
+                self.unsaved.insert(topic, value);
+                self.due.get_or_insert_with(|| Instant::now() + LINGER);
+            }
             Job::Batch(batch) => self.batch = Some(batch),
             Job::Mark(change) => self.mark = Some(change),
             Job::Confirm(reply) => self.waiting.push(reply),
         }
     }
 
-    fn write(&mut self, _is_last: bool) -> Result<(), StorageError> {
-        if self.unsaved.is_empty() && self.batch.is_none() {
+    fn write(&mut self, is_last: bool) -> Result<(), StorageError> {
+        // Nothing lingers once a write has failed, so the next report is that of a write, too.
+        let is_awaited = is_last || !self.waiting.is_empty() || self.is_failing.load(Ordering::Relaxed);
+        let is_due = self.due.is_some_and(|due| is_awaited || due <= Instant::now());
+        if !is_due && self.batch.is_none() {
             return Ok(());
         }
 
@@ -190,13 +206,18 @@ impl Store for Writer {
         self.database = Some(database);
         self.dir_check.check()?;
         self.unsaved.clear();
+        self.due = None;
         Ok(())
+    }
+
+    fn due(&self) -> Option<Instant> {
+        self.due
     }
 
     fn report(&mut self, written: &Result<(), StorageError>) {
         self.is_failing.store(written.is_err(), Ordering::Relaxed);
 
-        if written.is_ok() {
+        if written.is_ok() && self.unsaved.is_empty() {
             let batch = self.batch.take().map(|batch| Command::BatchSaved(batch.round));
             for report in batch.into_iter().chain(self.mark.take().map(Command::Saved)) {
                 // An error means that the node has stopped.
@@ -299,6 +320,17 @@ mod tests {
 
         let saved = opened(dir.path()).take_saved();
         assert_eq!((saved.values, saved.batch), (vec![], Some(batch(2))));
+    }
+
+    #[test]
+    fn mark_is_reported_only_after_the_earlier_changes_are_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = opened(dir.path());
+        file.save(value("a", 1, Some("x")));
+        file.mark(1);
+
+        assert_eq!(file.durable.blocking_recv(), Some(Command::Saved(1)));
+        assert!(dir.path().join(FILE).exists());
     }
 
     #[test]
