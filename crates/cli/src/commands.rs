@@ -50,7 +50,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         Client::Send(args) => outgoing::send(args).await,
         Client::Subscribe(args) => incoming::subscribe(args).await,
         Client::Deliveries(args) => incoming::deliveries(args).await,
-        Client::Members(args) if args.handle.exec.is_some() => incoming::members(args).await,
+        Client::Members(args) if args.handle.program().is_some() => incoming::members(args).await,
         Client::Members(args) => admin::members(args).await,
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,

@@ -159,6 +159,12 @@ pub(crate) struct Handled {
     pub(crate) took_ms: u64,
     /// The pause before the next attempt, if there is one.
     pub(crate) retry_ms: Option<u64>,
+    /// The file to create in order to skip a message that comes again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) skip_file: Option<String>,
+    /// Tells people how to skip a message that comes again.
+    #[serde(skip)]
+    pub(crate) way_to_skip: Option<String>,
     /// Names the message for people.
     #[serde(skip)]
     pub(crate) subject: String,
@@ -254,9 +260,12 @@ fn describe_handled(handled: &Handled) -> String {
     };
 
     let retry = handled.retry_ms.map(|ms| format!("; trying again in {} s", ms / 1000));
+    let skip = handled.way_to_skip.as_ref().map(|way| format!("; to skip it, {}", escape(way)));
+    let next: String = retry.into_iter().chain(skip).collect();
+
     let subject = escape(&handled.subject);
     let ms = handled.took_ms;
-    format!("{subject}: the handler {end} after {ms} ms{}", retry.unwrap_or_default())
+    format!("{subject}: the handler {end} after {ms} ms{next}")
 }
 
 fn names(names: &[String]) -> String {

@@ -5,7 +5,7 @@ use crate::{
     fleet::{Fleet, Program, Setup, TINY_STORES, connect},
     secs,
 };
-use roundelay_client::{Error, ErrorKind, Event};
+use roundelay_client::{Error, ErrorKind, Event, Stream};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -137,5 +137,47 @@ fn reader_of_the_order_fails_if_its_agent_stays_outside_its_group() {
         (0..3).for_each(|at| fleet.kill(at));
         fleet.start(0);
         assert_eq!(fleet.join(reader).unwrap_err().kind(), ErrorKind::Unavailable);
+    });
+}
+
+/// Runs a named reader of both kinds of messages, whose work fails for `bad`. Returns the texts that it has finished.
+fn read_until_failure(fleet: &mut Fleet, at: usize, bad: &'static str) -> [Vec<String>; 2] {
+    let dir = fleet.data_dir(at).with_file_name("readers");
+    fleet.call(at, async move |client| {
+        let published = client.subscribe("orders").name("shop").state_dir(&dir).once().await;
+        let published = finish_until(published.unwrap(), |it| it.payload.into(), bad).await;
+
+        let ordered = client.deliveries().name("ledger").state_dir(&dir).once().await;
+        [published, finish_until(ordered.unwrap(), |it| it.payload.into(), bad).await]
+    })
+}
+
+async fn finish_until<T>(mut stream: Stream<T>, text: fn(T) -> Vec<u8>, bad: &str) -> Vec<String> {
+    let mut finished = Vec::new();
+    while let Some(event) = stream.next().await.unwrap() {
+        let Event::Message(message) = event else { continue };
+        match String::from_utf8(text(message)).unwrap() {
+            // A program that fails drops its stream.
+            text if text == bad => break,
+            text => finished.push(text),
+        }
+    }
+    finished
+}
+
+#[test]
+fn named_reader_gets_a_failed_message_again_after_a_crash_of_its_agent() {
+    on_fleet(Setup::of(3), |fleet| {
+        for text in ["one", "two", "three"] {
+            fleet.call(0, async move |client| client.publish("orders", text).await.unwrap());
+            fleet.send(0, text);
+            fleet.wait(secs(1));
+        }
+        assert_eq!(read_until_failure(fleet, 1, "two"), [["one"]; 2]);
+
+        fleet.kill(1);
+        fleet.start_all(&[1]);
+        assert_eq!(read_until_failure(fleet, 1, "three"), [["two"]; 2]);
+        assert_eq!(read_until_failure(fleet, 1, "none"), [["three"]; 2]);
     });
 }

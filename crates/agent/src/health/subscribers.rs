@@ -19,6 +19,7 @@ pub(crate) enum State {
     /// This is no finding, because a subscriber with `--once` stops on purpose.
     Stopped,
     Skipping,
+    Failing,
     Behind {
         waited_ms: u64,
     },
@@ -32,6 +33,8 @@ impl State {
             Self::Skipping
         } else if subscriber.has_stopped() {
             Self::Stopped
+        } else if subscriber.failing > 0 {
+            Self::Failing
         } else if waited_ms > BEHIND_MS {
             Self::Behind { waited_ms }
         } else {
@@ -62,9 +65,13 @@ fn trouble(subscriber: &Subscriber, lag: &Lag) -> Option<Description> {
             let skipped = counted(subscriber.skipped as usize, "message");
             (
                 format!("its handler fails, so it has skipped {skipped} since the last success"),
-                "The output of the subscriber shows why. With --on-failure stop, it skips nothing",
+                "The output of the subscriber shows why. Without --retries and --on-failure, it skips nothing",
             )
         }
+        State::Failing => (
+            format!("its handler fails for {}", counted(subscriber.failing as usize, "message")),
+            "The output of the subscriber shows why, and how to skip a message",
+        ),
         State::Behind { waited_ms } => (
             format!("a message has waited for it for {}", lasting(waited_ms)),
             "Check whether it hangs, retries or is too slow",

@@ -36,6 +36,8 @@ pub(crate) struct Subscriber {
     pub(crate) place: Place,
     /// The number of messages in a row whose handler has failed.
     pub(crate) skipped: u64,
+    /// The number of unfinished messages whose handler has failed.
+    pub(crate) failing: u64,
     pub(crate) reported: Instant,
 }
 
@@ -64,7 +66,7 @@ pub(crate) struct Lag {
 impl Subscribers {
     /// `position` is that of the last ordered message.
     pub(crate) fn note(&self, progress: v1::Progress, position: u64) -> Result<(), Status> {
-        let v1::Progress { name, listen, next, skipped } = progress;
+        let v1::Progress { name, listen, next, skipped, failing } = progress;
         topic(&name)
             .map_err(|_| invalid("a name must have 1 to 255 bytes and no control characters"))?;
         let rumors = listen.map(Place::of_rumors).transpose()?;
@@ -74,7 +76,8 @@ impl Subscribers {
             let before = all.get(&name).map(|it| &it.place);
             Place::of_order(next.max(1), position, Now::read().wall_ms, before)
         });
-        all.insert(name, Arc::new(Subscriber { place, skipped, reported: Instant::now() }));
+        let subscriber = Subscriber { place, skipped, failing, reported: Instant::now() };
+        all.insert(name, Arc::new(subscriber));
         if all.len() > SUBSCRIBERS_MAX {
             let oldest = all.values().map(|subscriber| subscriber.reported).min();
             all.retain(|_, subscriber| Some(subscriber.reported) != oldest);

@@ -130,6 +130,7 @@ fn reader(name: &str, subscriber: &Subscriber, lag: &Lag) -> Reader {
         State::Running => ("running", Level::Good),
         State::Stopped => ("stopped", Level::Wait),
         State::Skipping => ("skipping", Level::Wait),
+        State::Failing => ("failing", Level::Wait),
         State::Behind { .. } => ("behind", Level::Wait),
     };
 

@@ -12,7 +12,7 @@ pub(crate) use locks::{Holds, Lock, Unlock};
 use super::receive::{Handle, Receive};
 use address_source::AddressSource;
 use clap::{
-    Args, Subcommand,
+    ArgGroup, Args, Subcommand,
     builder::{PathBufValueParser, TypedValueParser},
 };
 use roundelay::{
@@ -50,13 +50,14 @@ Examples:
   roundelay members --all
   roundelay members --watch
   roundelay members --output json | jq -r '.members[].name'
-  roundelay members --watch --exec ./update-proxy.sh
+  roundelay members --watch -- ./update-proxy.sh
 
 In a group of more than 20 agents, the observers are counted instead of listed. JSON output always has all of them. \
 Dead agents leave the list after an hour, unless the group is short of members.
 
-The program of --exec runs once for each known agent, and then whenever one comes or goes. It finds the agent in \
-$ROUNDELAY_MEMBER and $ROUNDELAY_MEMBER_ADDRESS, and up, down or left in $ROUNDELAY_MEMBER_STATE.";
+COMMAND runs once for each known agent, and then whenever one comes or goes. It finds the agent in \
+$ROUNDELAY_MEMBER and $ROUNDELAY_MEMBER_ADDRESS, and up, down or left in $ROUNDELAY_MEMBER_STATE. If it fails, it runs \
+again until it succeeds, or that agent changes again.";
 
 const STATUS: &str = "\
 Examples:
@@ -274,20 +275,22 @@ pub(crate) struct Get {
 }
 
 #[derive(Args)]
+#[command(group(ArgGroup::new("topics").args(["topic", "command"]).multiple(true)))]
 #[command(after_help = "\
 Examples:
   roundelay subscribe deploys alerts
   roundelay subscribe 'log/*' --fifo               lines of all logs, in order
   roundelay subscribe --output json | jq .topic    all topics
-  roundelay subscribe deploys --as deployer --exec ./deploy.sh
+  roundelay subscribe deploys --as deployer -- ./deploy.sh
   roundelay subscribe reports --save inbox         one file per message
 
 The command begins with the values of its topics. It survives a short restart of its agent, and with --as \
 a long one; see docs/scripts.md. A restarted agent gets the messages that the others still store. The command reports \
 messages that are no longer stored.
 
-The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
-$ROUNDELAY_ORIGIN, and a unique id in $ROUNDELAY_ID.")]
+COMMAND reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
+$ROUNDELAY_ORIGIN, and a unique id in $ROUNDELAY_ID. If it fails, it runs again until it succeeds. With --once or --count, \
+the subscriber exits with code 1 instead.")]
 pub(crate) struct Subscribe {
     /// Topics to print, in which * stands for any text [default: all]
     #[arg(value_name = "TOPIC", value_parser = topic)]
@@ -298,7 +301,7 @@ pub(crate) struct Subscribe {
     pub(crate) fifo: bool,
 
     /// Treat * in TOPIC as an ordinary character
-    #[arg(long, requires = "topic")]
+    #[arg(long, requires = "topics")]
     pub(crate) exact: bool,
 
     /// Begin with the messages that were published within this time (30s, 5m, 1h)
@@ -317,7 +320,7 @@ pub(crate) struct Subscribe {
     pub(crate) receive: Receive,
 
     /// Run the program for up to N messages at a time
-    #[arg(long, value_name = "N", default_value_t = 1, requires = "exec")]
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "handler")]
     #[arg(value_parser = number::<u16>(1..=256))]
     pub(crate) parallel: u16,
 
@@ -327,6 +330,7 @@ pub(crate) struct Subscribe {
 
 #[derive(Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
+#[command(mut_arg("command", |command| command.requires("watch").conflicts_with("exec")))]
 pub(crate) struct Members {
     /// List every agent, also in a large group
     #[arg(long)]
@@ -398,13 +402,14 @@ pub(crate) struct MessageArgs {
 }
 
 #[derive(Args)]
+#[command(mut_arg("command", |command| command.conflicts_with_all(["exec", "raw", "save"])))]
 #[command(after_help = "\
 Examples:
   roundelay deliveries
   roundelay deliveries --once > chat.txt
   roundelay deliveries --once --output json > chat.json
       save the messages so far, with positions and times
-  roundelay deliveries --as applier --exec ./apply.sh
+  roundelay deliveries --as applier -- ./apply.sh
       run a program for each message, which it reads from stdin
 
 An agent keeps the last 10,000 messages. They are on disk, and survive a power failure of all machines.")]

@@ -1,12 +1,19 @@
 //! Flags that control how a command handles the messages that it receives.
 
-use clap::{Args, ValueEnum};
-use roundelay_client::streams::subscription_name;
+use clap::{ArgGroup, Args, ValueEnum};
+use roundelay_client::{state_dir, streams::subscription_name};
 use roundelay_program::{
     Usage,
     args::{duration, number, path, state_dir_variable},
 };
-use std::{ffi::OsString, path::PathBuf, time::Duration};
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+/// The default of `--exec-timeout`.
+const EXEC_TIMEOUT: &str = "10m";
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
 #[derive(Default, Args)]
@@ -40,33 +47,40 @@ pub(crate) struct Receive {
 
 /// The program that handles each message or change.
 #[derive(Default, Args)]
+#[command(group(ArgGroup::new("handler").args(["exec", "command"]).multiple(true)))]
 pub(crate) struct Handle {
     /// Run this program for each event, without a shell
     #[arg(long, value_name = "PROGRAM", value_parser = path())]
     pub(crate) exec: Option<PathBuf>,
 
     /// Stop the program if one run takes longer
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "exec")]
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = EXEC_TIMEOUT)]
+    #[arg(requires = "handler")]
     pub(crate) exec_timeout: Duration,
 
-    /// Repeat a failed run up to N times, after 1s, 2s, 4s and so on
-    #[arg(long, value_name = "N", default_value_t = 0, requires = "exec")]
-    #[arg(value_parser = number(0..=u32::MAX))]
-    pub(crate) retries: u32,
+    /// Repeat a failed run only up to N times, and then skip the message, unless --on-failure says otherwise.
+    ///
+    /// Without these two flags, a failed run is repeated until it succeeds, and a reader with --once or --count exits
+    /// with code 1 instead.
+    #[arg(long, value_name = "N", value_parser = number(0..=u32::MAX), requires = "handler")]
+    pub(crate) retries: Option<u32>,
 
-    /// What to do when the last run for a message has failed
-    #[arg(long, value_name = "ACTION", value_enum, default_value_t, requires = "exec")]
-    pub(crate) on_failure: OnFailure,
+    /// What to do after the last of the --retries, or else after the first failed run
+    #[arg(long, value_name = "ACTION", value_enum, requires = "handler")]
+    pub(crate) on_failure: Option<OnFailure>,
 
     /// Pass this argument to the program; can be repeated
     #[arg(long = "arg", value_name = "ARGUMENT", allow_hyphen_values = true, requires = "exec")]
     pub(crate) arguments: Vec<OsString>,
+
+    /// Program to run for each event, with its arguments
+    #[arg(value_name = "COMMAND", last = true)]
+    pub(crate) command: Vec<OsString>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OnFailure {
     /// Continue with the next message
-    #[default]
     Skip,
     /// Exit with code 1; with --as, the next start begins with this message
     Stop,
@@ -79,5 +93,27 @@ impl Receive {
             return state_dir_variable();
         }
         Ok(self.state_dir.clone())
+    }
+
+    /// Returns the state directory of a reader that can do without one.
+    pub(crate) fn any_state_dir(&self) -> Option<PathBuf> {
+        self.state_dir.clone().or_else(|| state_dir_variable().ok()?).or_else(state_dir::default)
+    }
+}
+
+impl Handle {
+    /// The program and its arguments, in either spelling.
+    pub(crate) fn program(&self) -> Option<(&Path, &[OsString])> {
+        match &self.exec {
+            Some(program) => Some((program, &self.arguments)),
+            None => self.command.split_first().map(|(first, rest)| (Path::new(first), rest)),
+        }
+    }
+
+    /// Whether a flag is set that makes sense only with a program.
+    pub(crate) fn has_options(&self) -> bool {
+        self.retries.is_some()
+            || self.on_failure.is_some()
+            || Ok(self.exec_timeout) != duration(EXEC_TIMEOUT)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::config;
 use clap::{
-    Command, Error,
+    Arg, Command, Error,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 use roundelay_program::args::decimal;
@@ -28,6 +28,8 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
     let command =
         own[..at].iter().skip(1).fold(root, |it, word| it.find_subcommand(word).unwrap_or(it));
     let is_lock = command.get_name() == "lock";
+    let takes_command = command.get_positionals().any(Arg::is_last_set);
+    let takes_words = !is_lock && command.get_positionals().any(|arg| !arg.is_last_set());
 
     let guess = GUESSES.iter().find(|it| (it.0, it.1) == (command.get_name(), word));
     let has_similar = error.get(ContextKind::SuggestedArg).is_some();
@@ -38,10 +40,10 @@ pub(super) fn improve(error: Error, root: &Command, line: &[OsString]) -> Error 
         return error;
     } else if word.starts_with('-') && takes_value(command, previous) {
         format!("to pass it as the value, write '{previous}={word}'")
-    } else if is_lock && !word.starts_with('-') && own.len() == words.len() {
+    } else if takes_command && !word.starts_with('-') && own.len() == words.len() {
         // flock(1) takes its command without `--`.
         format!("to run it as the command, put '--' before '{word}'")
-    } else if !is_lock && is_short(word) && command.get_positionals().next().is_some() {
+    } else if takes_words && is_short(word) {
         format!("to pass it as a value, put all flags first, and then '--' before '{word}'")
     } else if is_short(word) {
         format!(
@@ -144,6 +146,7 @@ mod tests {
         assert!(
             error("roundelay lock a ./backup.sh --full").contains("put '--' before './backup.sh'")
         );
+        assert!(error("roundelay deliveries ./apply.sh").contains("put '--' before './apply.sh'"));
         assert!(!error("roundelay lock a b -- true").contains("as the command"));
         assert!(!error("roundelay lock a --trie").contains("as the command"));
     }
@@ -169,6 +172,7 @@ mod tests {
             ("roundelay lock a --timeout -1 -- true", "\"-1\" is not a time"),
             ("roundelay lock a --note -draft -- true", "write '--note=-draft'"),
             ("roundelay lock -n a -- true", "'roundelay lock -h' lists them"),
+            ("roundelay deliveries -n", "'roundelay deliveries -h' lists them"),
             ("roundelay sim run --html -a.html", "write '--html=-a.html'"),
             ("roundelay set offset -5s", "'--' before '-5s'"),
             ("roundelay subscribe -1", "'--' before '-1'"),

@@ -1,4 +1,4 @@
-//! `roundelay subscribe`, `roundelay deliveries` and `roundelay members --exec`.
+//! `roundelay subscribe`, `roundelay deliveries` and `roundelay members --watch` with a handler.
 //!
 //! A source reads batches from the agent, and reconnects when the agent restarts. The consumer
 //! prints them or runs a handler, and saves the place of a named subscription.
@@ -9,6 +9,9 @@ mod files;
 mod handler;
 mod members;
 mod replacements;
+mod retries;
+mod skips;
+mod trailing;
 pub(super) mod witness;
 
 use super::calls::{for_at_most, open_link};
@@ -17,16 +20,18 @@ use crate::args::{
     receive::Receive,
 };
 use batch::Batch;
-use consumer::Consumer;
+use consumer::{Consumer, Coverage};
 use futures_util::future::OptionFuture;
 use handler::Handler;
 use replacements::Replacements;
+use retries::Retries;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
     link::{Link, Patience, Policy},
     streams::{BATCH_MAX, Place, Position, order, rumors},
 };
 use roundelay_program::{Shutdown, output::Output};
+use skips::Skips;
 use std::{future::pending, io, path::PathBuf, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -41,7 +46,8 @@ const LAST_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most changes of the member list that wait for the handler. Later ones are combined.
 const CHANGES_MAX: usize = 1024;
 
-pub(super) async fn subscribe(args: Subscribe) -> anyhow::Result<ExitCode> {
+pub(super) async fn subscribe(mut args: Subscribe) -> anyhow::Result<ExitCode> {
+    trailing::resolve(&mut args)?;
     Command::new(Source::Rumors(&args), &args.call, &args.receive).run().await
 }
 
@@ -62,12 +68,13 @@ enum Source<'a> {
 }
 
 impl Source<'_> {
-    /// Whether the caller has named both ends, and so relies on getting all messages between them.
-    fn must_be_complete(self) -> bool {
+    /// The coverage at the start. The agent itself reports no published messages from before a new subscriber.
+    fn coverage(self, is_new: bool) -> Coverage {
         match self {
-            Self::Rumors(args) => args.once && args.receive.name.is_some(),
-            Self::Order(args) => args.once && (args.receive.name.is_some() || args.from.is_some()),
-            Self::Members => false,
+            Self::Order(args) if is_new && args.once && args.from.is_none() => {
+                Coverage::BeforeOldest
+            }
+            _ => Coverage::Complete,
         }
     }
 
@@ -137,7 +144,7 @@ impl<'a> Command<'a> {
 
     async fn run(self) -> anyhow::Result<ExitCode> {
         let output = Output::start(self.call.client.output.format, None, self.stop.clone());
-        if self.receive.handle.exec.is_none() && self.receive.save.is_none() {
+        if self.receive.handle.program().is_none() && self.receive.save.is_none() {
             output.stop_when_closed();
         }
 
@@ -171,7 +178,9 @@ impl<'a> Command<'a> {
             Source::Order(_) => (1, false, 1),
             Source::Members => (1, false, CHANGES_MAX),
         };
-        let mut handler = Handler::new(&receive.handle, output, stop)?;
+        let retries = Retries::new(&receive.handle, self.has_end());
+        let replacements = Replacements::new(target.clone());
+        let mut handler = Handler::new(&receive.handle, retries, replacements, output, stop)?;
         receive.save.as_deref().map(files::create_dir).transpose()?;
 
         let (link, place) = tokio::select! {
@@ -180,19 +189,16 @@ impl<'a> Command<'a> {
             opened = self.open(output) => opened?,
             () = stop.requested() => return Ok(()),
         };
-        if let Some((handler, place)) = handler.as_mut().zip(place.as_ref()) {
-            let on_wait = output.stderr_line("waiting for the handlers of the previous subscriber");
+        if let Some(handler) = &mut handler {
             tokio::select! {
-                lock = place.lock_handlers(on_wait) => handler.lock = Some(lock?),
+                prepared = self.prepare(handler, place.as_ref(), output) => prepared?,
                 () = stop.requested() => return Ok(()),
             }
         }
 
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let path = place.as_ref().map(|place| place.path.clone());
-        // A saved position takes the place of `--last` and `--since`.
-        let replacements =
-            Replacements::new(target.clone(), source.wants_history() && saved.is_none());
+        let coverage = source.coverage(saved.is_none());
         let (sender, batches) = mpsc::channel(read_ahead);
         let read = Box::pin(source.read(link, self.once, saved, path, sender));
 
@@ -206,17 +212,18 @@ impl<'a> Command<'a> {
             place,
             batches,
             left,
-            has_missed: false,
+            is_once: source.is_once(),
+            coverage,
             has_untold_gap: false,
         };
         let mut consume = pin!(async {
             match &handler {
-                Some(handler) => consumer.handle(handler, &replacements, parallel).await?,
+                Some(handler) => consumer.handle(handler, parallel).await?,
                 None => consumer.print().await?,
             }
 
             let reason = "messages may be missing, as reported above; the output has all others";
-            anyhow::ensure!(!(consumer.has_missed && source.must_be_complete()), reason);
+            anyhow::ensure!(!(self.has_end() && consumer.coverage == Coverage::Incomplete), reason);
             Ok(())
         });
 
@@ -250,16 +257,40 @@ impl<'a> Command<'a> {
         Ok((link, Some(place)))
     }
 
+    /// Tells the handler where the reader begins, and waits for the handlers that an earlier one has left.
+    async fn prepare(
+        &self,
+        handler: &mut Handler<'_>,
+        place: Option<&Place>,
+        output: &Output,
+    ) -> anyhow::Result<()> {
+        handler.skips = Skips::new(self.receive, place);
+        // A saved position takes the place of `--last` and `--since`.
+        if self.source.wants_history() && place.is_none_or(|place| place.saved.is_none()) {
+            handler.replacements.expect_history();
+        }
+
+        if let Some(place) = place {
+            let on_wait = output.stderr_line("waiting for the handlers of the previous subscriber");
+            handler.lock = Some(place.lock_handlers(on_wait).await?);
+        }
+        Ok(())
+    }
+
+    /// Whether the command ends by itself. Its exit code then says whether it has finished all messages.
+    fn has_end(&self) -> bool {
+        self.receive.count.is_some() || self.source.is_once()
+    }
+
     /// Waits for the time limit or a signal. With nothing to finish, signals keep their default
     /// action.
     async fn interruption(&self) -> anyhow::Result<()> {
-        let Receive { name, save, handle, count, .. } = self.receive;
-        let has_end = count.is_some() || self.source.is_once();
-        let has_work = name.is_some() || save.is_some() || handle.exec.is_some();
+        let Receive { name, save, handle, .. } = self.receive;
+        let has_work = name.is_some() || save.is_some() || handle.program().is_some();
         tokio::select! {
             signaled = next_signal(), if has_work => {
                 signaled?;
-                anyhow::ensure!(!has_end, "the command was stopped before its last message");
+                anyhow::ensure!(!self.has_end(), "the command was stopped before its last message");
                 Ok(())
             }
             time_over = for_at_most(self.call.timeout, pending()) => time_over,
@@ -269,7 +300,7 @@ impl<'a> Command<'a> {
     /// Returns when a stopping command should no longer wait for its current messages.
     async fn stop_timeout(&self, output: &Output) -> anyhow::Result<()> {
         sleep(GRACE).await;
-        if self.receive.handle.exec.is_some() {
+        if self.receive.handle.program().is_some() {
             let notice = output.stderr_line("waiting for the running handlers; Ctrl-C kills them");
             tokio::join!(biased; next_signal(), notice).0?;
         } else if self.receive.name.is_some() {

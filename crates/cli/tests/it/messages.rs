@@ -4,6 +4,7 @@ mod blocks;
 mod conditions;
 mod confirmed;
 mod content;
+mod failures;
 mod gaps;
 mod handlers;
 mod members;

@@ -1515,6 +1515,9 @@ pub struct Progress {
     /// Number of messages in a row that the subscriber has skipped, because their handler has failed.
     #[prost(uint64, tag = "4")]
     pub skipped: u64,
+    /// Number of unfinished messages whose handler has failed.
+    #[prost(uint64, tag = "5")]
+    pub failing: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProgressResponse {}

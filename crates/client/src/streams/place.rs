@@ -38,6 +38,8 @@ pub struct Place {
     pub(super) committed: watch::Sender<Option<Position>>,
     /// The number of messages in a row whose handler has failed.
     pub(super) skipped: watch::Sender<u64>,
+    /// The number of unfinished messages whose handler has failed.
+    pub(super) failing: watch::Sender<u64>,
     ledger: Ledger,
     /// The topics whose versions may differ from the saved ones.
     changed: BTreeSet<String>,
@@ -131,6 +133,7 @@ impl Place {
             name: name.to_owned(),
             committed: watch::Sender::default(),
             skipped: watch::Sender::default(),
+            failing: watch::Sender::default(),
             ledger,
             changed: BTreeSet::new(),
             journal,

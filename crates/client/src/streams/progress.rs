@@ -24,12 +24,19 @@ impl Place {
         topics: Option<Topics>,
     ) -> impl Future<Output = Infallible> + use<> {
         let saved = self.committed.subscribe();
-        Box::pin(report(target, self.name.clone(), topics, saved, self.skipped.subscribe()))
+        let skipped = self.skipped.subscribe();
+        let failing = self.failing.subscribe();
+        Box::pin(report(target, self.name.clone(), topics, saved, skipped, failing))
     }
 
     /// Notes for the reports whether a message was handled or skipped.
     pub fn note_result(&self, is_handled: bool) {
         self.skipped.send_modify(|count| *count = if is_handled { 0 } else { *count + 1 });
+    }
+
+    /// Notes for the reports how many unfinished messages have a handler that has failed.
+    pub fn note_failing(&self, count: u64) {
+        self.failing.send_replace(count);
     }
 }
 
@@ -39,13 +46,15 @@ async fn report(
     topics: Option<Topics>,
     saved: watch::Receiver<Option<Position>>,
     skipped: watch::Receiver<u64>,
+    failing: watch::Receiver<u64>,
 ) -> Infallible {
     let mut pause = FIRST_PAUSE;
     loop {
         sleep(mem::replace(&mut pause, INTERVAL)).await;
 
         let skipped = *skipped.borrow();
-        let mut progress = v1::Progress { name: name.clone(), skipped, ..<_>::default() };
+        let failing = *failing.borrow();
+        let mut progress = v1::Progress { name: name.clone(), skipped, failing, ..<_>::default() };
         let position = saved.borrow().clone();
         match position {
             Some(Position::Cursor(cursor)) => {

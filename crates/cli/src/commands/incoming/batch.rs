@@ -64,6 +64,22 @@ impl Item {
         (!rumor.version.is_empty()).then_some(&rumor.topic)
     }
 
+    /// The topic or the node whose state this item is. A newer item with the same key outdates it.
+    pub(super) fn state_key(&self) -> Option<&str> {
+        if let Self::Member(member) = self { Some(&member.name) } else { self.value_topic() }
+    }
+
+    /// Gives a value its own memory, so that it no longer keeps that of its whole batch.
+    pub(super) fn detach_value(&mut self) {
+        if let Self::Rumor(v1::Rumor { payload, instance, version, .. }) = self
+            && !version.is_empty()
+        {
+            for bytes in [payload, instance, version] {
+                *bytes = Bytes::copy_from_slice(bytes);
+            }
+        }
+    }
+
     /// The node that has sent a message, or whose state has changed.
     pub(super) fn origin(&self) -> &str {
         match self {

@@ -1,13 +1,15 @@
-//! Runs the program of `--exec` for one message or change.
+//! Runs the program of a reader for one message or change.
 
 use super::{
     batch::Item,
     files,
     replacements::{Replacement, Replacements},
+    retries::{Next, Retries},
+    skips::Skips,
     witness::{GRACE, Witness},
 };
 use crate::{
-    args::receive::{Handle, OnFailure},
+    args::receive::Handle,
     commands::program::{CHECK_INTERPRETER, is_program},
     report::{Answer, Handled},
 };
@@ -15,12 +17,12 @@ use anyhow::Context as _;
 use futures_util::future::OptionFuture;
 use roundelay_program::{
     Shutdown, Usage,
-    output::{Output, to_json},
+    output::{Output, shell_word, to_json},
 };
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::Serialize;
 use std::{
-    cell::Cell,
+    ffi::OsString,
     fs::File,
     io,
     os::unix::process::ExitStatusExt as _,
@@ -35,27 +37,41 @@ use tokio::{
 
 /// The interval between checks whether the children of a handler have ended.
 const POLL: Duration = Duration::from_millis(20);
-/// The pause before the first retry. It doubles up to the maximum.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Handler<'a> {
     program: &'a Path,
-    args: &'a Handle,
+    arguments: &'a [OsString],
+    limit: Duration,
     output: &'a Output,
     stop: &'a Shutdown,
-    /// The number of items whose last attempt has failed.
-    pub(super) failures: Cell<u64>,
+    pub(super) retries: Retries,
+    pub(super) replacements: Replacements,
+    pub(super) skips: Skips,
     /// The lock that the running handlers of a named subscription hold.
     pub(super) lock: Option<File>,
 }
 
-/// The end of all runs for an item.
+/// An item, and its runs so far.
+#[derive(Clone)]
+pub(super) struct Task {
+    pub(super) item: Item,
+    pub(super) failures: u64,
+    /// Whether the item is a replaced value that the subscriber has asked for. It then counts as a plain message.
+    is_history: bool,
+}
+
+/// The result of one attempt.
 pub(super) enum Outcome {
-    /// The program has succeeded, or has no retries left.
-    Finished { ok: bool },
+    /// The program has succeeded, or the user has skipped the item.
+    Finished,
+    /// The program has no retries left, and the user has chosen to skip such items.
+    GivenUp,
     /// The item is a value, and a newer one follows.
     Replaced(Replacement),
+    /// The next attempt is due after this time.
+    Paused(Duration),
+    /// The item stays unfinished, while the command goes on with others.
+    Left,
     /// The command stops, and the item stays unfinished.
     Stopped,
 }
@@ -68,124 +84,181 @@ struct Run {
     is_interrupted: bool,
 }
 
+impl Task {
+    pub(super) fn new(item: Item) -> Self {
+        Self { item, failures: 0, is_history: false }
+    }
+
+    /// Whether a newer item can take the place of this one.
+    pub(super) fn is_replaceable(&self) -> bool {
+        self.item.state_key().is_some() && !self.is_history
+    }
+}
+
 impl<'a> Handler<'a> {
     /// Checks the program now, because the first message may come much later.
     pub(super) fn new(
         args: &'a Handle,
+        retries: Retries,
+        replacements: Replacements,
         output: &'a Output,
         stop: &'a Shutdown,
     ) -> Result<Option<Self>, Usage> {
-        let Some(program) = &args.exec else { return Ok(None) };
+        let Some((program, arguments)) = args.program() else { return Ok(None) };
         if !is_program(program) {
             let remedy = if program.is_file() {
                 "allow it with chmod +x, and begin a relative path with ./"
-            } else {
+            } else if args.exec.is_some() {
                 "name one, such as ./deploy.sh, and pass each of its arguments with --arg"
+            } else {
+                "name one, such as ./deploy.sh, and write each of its arguments as a word of its own"
             };
-            let text = format!("--exec: \"{}\" is not an executable file", program.display());
+            let text = format!("the handler \"{}\" is not an executable file", program.display());
             return Err(Usage(format!("{text}; {remedy}")));
         }
-        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0), lock: None }))
+
+        Ok(Some(Self {
+            program,
+            arguments,
+            limit: args.exec_timeout,
+            output,
+            stop,
+            retries,
+            replacements,
+            skips: Skips::default(),
+            lock: None,
+        }))
     }
 
-    /// Runs the program until it succeeds, has no retries left, or its value is replaced.
-    pub(super) async fn handle(
+    /// Runs the program once, unless the item needs no further run.
+    pub(super) async fn attempt(&self, task: &mut Task) -> anyhow::Result<Outcome> {
+        if let Some(replacement) = self.find_replacement(task).await {
+            self.tell_replaced(&task.item).await;
+            return Ok(Outcome::Replaced(replacement));
+        }
+        if self.stop.is_requested() {
+            return Ok(Outcome::Stopped);
+        }
+        if self.skips.take(&task.item) {
+            self.tell(&task.item, "skipped on request").await;
+            return Ok(Outcome::Finished);
+        }
+
+        let attempt = task.failures + 1;
+        let started = Instant::now();
+        let run = self.run(&task.item, attempt).await?;
+        self.replacements.forget();
+
+        let has_failed = !run.is_ok() && !self.stop.is_requested();
+        let next = has_failed.then(|| self.retries.after(attempt, task.is_replaceable()));
+        self.report(&task.item, attempt, &run, started.elapsed(), next).await;
+
+        let Some(next) = next else {
+            return Ok(if run.is_ok() { Outcome::Finished } else { Outcome::Stopped });
+        };
+        task.failures = attempt;
+        task.item.detach_value();
+
+        match next {
+            Next::Retry(pause) => Ok(Outcome::Paused(pause)),
+            Next::Skip => {
+                self.tell(&task.item, "skipped, because no --retries are left").await;
+                Ok(Outcome::GivenUp)
+            }
+            Next::Leave => Ok(Outcome::Left),
+            Next::Stop => Err(self.failure(&task.item, 0)),
+        }
+    }
+
+    /// Waits before the next attempt, or until that has no reason to run the program.
+    pub(super) async fn pause(&self, task: &Task, time: Duration) {
+        let value = task.item.rumor().filter(|_| task.is_replaceable());
+        tokio::select! {
+            () = sleep(time) => {}
+            () = self.stop.requested() => {}
+            () = self.skips.wait_for(&task.item) => {}
+            Some(()) = OptionFuture::from(value.map(|it| self.replacements.wait_for(it))) => {}
+        }
+    }
+
+    pub(super) async fn tell_replaced(&self, item: &Item) {
+        self.tell(item, "skipped, because it has been replaced").await;
+    }
+
+    /// The error of a command that leaves this item unfinished, and a number of others.
+    pub(super) fn failure(&self, item: &Item, others: usize) -> anyhow::Error {
+        let more = if others > 0 { format!(" and {others} more") } else { String::new() };
+        let next = if self.lock.is_some() { "; the next start begins with it" } else { "" };
+        anyhow::anyhow!("the handler has failed for {}{more}{next}", subject(item))
+    }
+
+    async fn find_replacement(&self, task: &mut Task) -> Option<Replacement> {
+        let rumor = task.item.rumor().filter(|_| !task.is_history)?;
+        let is_history = task.failures == 0 && self.replacements.is_history(rumor).await;
+        let replacement = self.replacements.find(rumor).await?;
+        if !is_history {
+            return Some(replacement);
+        }
+
+        // The subscriber has asked for old values, so this one gets its run. But with endless retries, a bad value
+        // would keep its own correction from the handler.
+        task.is_history = self.retries != Retries::Endless;
+        None
+    }
+
+    /// Logs a run. `next` is set if it has failed while the command goes on.
+    async fn report(
         &self,
         item: &Item,
-        replacements: &Replacements,
-    ) -> anyhow::Result<Outcome> {
-        let mut attempt = 1;
-        let mut pause = RETRY_DELAY;
-        let mut may_be_skipped = true;
-        loop {
-            if may_be_skipped && let Some(rumor) = item.rumor() {
-                let is_history = attempt == 1 && replacements.is_history(rumor).await;
-                match replacements.find(rumor).await {
-                    // The subscriber has asked for old values, so this one also gets its retries.
-                    Some(_) if is_history => may_be_skipped = false,
-                    Some(replacement) => {
-                        let text =
-                            format!("{}: skipped, because it has been replaced", subject(item));
-                        self.output.stderr_line(text).await;
-                        return Ok(Outcome::Replaced(replacement));
-                    }
-                    None => {}
-                }
-            }
-            if self.stop.is_requested() {
-                return Ok(Outcome::Stopped);
-            }
+        attempt: u64,
+        run: &Run,
+        took: Duration,
+        next: Option<Next>,
+    ) {
+        let comes_again = next.is_some_and(|next| next != Next::Skip);
+        let skip_file = comes_again.then(|| self.skips.offer(item)).flatten();
+        let skip_file = skip_file.map(|file| file.display().to_string());
+        let way_to_skip = match &skip_file {
+            Some(file) => format!("run: touch {}", shell_word(file)),
+            None => "let the handler exit with code 0 for it".into(),
+        };
+        let pause = if let Some(Next::Retry(pause)) = next { Some(pause) } else { None };
 
-            let started = Instant::now();
-            let Run { status, timed_out, is_interrupted } = self.run(item, attempt).await?;
-            replacements.forget();
+        let handled = Handled {
+            origin: item.origin().to_owned(),
+            id: item.id(),
+            attempt,
+            ok: run.is_ok(),
+            code: run.status.code(),
+            signal: run.status.signal(),
+            timed_out: run.timed_out,
+            took_ms: took.as_millis() as u64,
+            retry_ms: pause.map(|pause| pause.as_millis() as u64),
+            skip_file,
+            way_to_skip: comes_again.then_some(way_to_skip),
+            subject: subject(item),
+        };
+        self.output.report_aside(Answer::Handled(handled)).await;
 
-            let ok = status.success() && !timed_out && !is_interrupted;
-            let is_stopping = self.stop.is_requested();
-            let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
-
-            let handled = Handled {
-                origin: item.origin().to_owned(),
-                id: item.id(),
-                attempt,
-                ok,
-                code: status.code(),
-                signal: status.signal(),
-                timed_out,
-                took_ms: started.elapsed().as_millis() as u64,
-                retry_ms: retries.then_some(pause.as_millis() as u64),
-                subject: subject(item),
-            };
-            self.output.report_aside(Answer::Handled(handled)).await;
-
-            if is_interrupted {
-                let text = "its handler was interrupted, so it comes again at the next start";
-                self.output.stderr_line(format!("{}: {text}", subject(item))).await;
-            } else if !ok && !retries && !is_stopping {
-                self.give_up(item).await?;
-            }
-            if !retries {
-                return Ok(if ok || !is_stopping {
-                    Outcome::Finished { ok }
-                } else {
-                    Outcome::Stopped
-                });
-            }
-
-            // A newer value ends the pause, and the next turn skips this one.
-            let value = item.rumor().filter(|_| may_be_skipped);
-            tokio::select! {
-                () = sleep(pause) => {}
-                () = self.stop.requested() => return Ok(Outcome::Stopped),
-                Some(()) = OptionFuture::from(value.map(|it| replacements.wait_for(it))) => {}
-            }
-            (attempt, pause) = (attempt + 1, RETRY_DELAY_MAX.min(2 * pause));
+        if run.is_interrupted {
+            self.tell(item, "its handler was interrupted, so it comes again at the next start")
+                .await;
         }
     }
 
-    /// Does what `--on-failure` asks for.
-    async fn give_up(&self, item: &Item) -> anyhow::Result<()> {
-        let subject = subject(item);
-        if self.args.on_failure == OnFailure::Stop {
-            let next = if self.lock.is_some() { "; the next start begins with it" } else { "" };
-            anyhow::bail!("the handler has failed for {subject}{next}");
-        }
-
-        self.failures.update(|count| count + 1);
-        self.output.stderr_line(format!("{subject}: skipped, because no --retries are left")).await;
-        Ok(())
+    async fn tell(&self, item: &Item, text: &str) {
+        self.output.stderr_line(format!("{}: {text}", subject(item))).await;
     }
 
     async fn run(&self, item: &Item, attempt: u64) -> anyhow::Result<Run> {
         let mut child = self.spawn(item, attempt)?;
         let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
 
-        let limit = self.args.exec_timeout;
-        let start = |(id, lock)| Witness::start(id, limit, lock);
+        let start = |(id, lock)| Witness::start(id, self.limit, lock);
         let witness = group.0.zip(self.lock.as_ref()).map(start).transpose();
         let witness = witness.context("cannot start a process")?;
 
-        let ended = timeout(limit, child.wait()).await;
+        let ended = timeout(self.limit, child.wait()).await;
         let is_interrupted = match witness {
             Some(witness) if ended.is_ok() && self.stop.is_requested() => {
                 witness.saw_interruption().await
@@ -218,7 +291,7 @@ impl<'a> Handler<'a> {
         let input = files::anonymous(&input).context("cannot store the input of the handler")?;
 
         let mut command = Command::new(self.program);
-        command.args(&self.args.arguments).stdin(input).process_group(0);
+        command.args(self.arguments).stdin(input).process_group(0);
         command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
         if !self.output.is_human() {
             command.stdout(io::stderr());
@@ -229,6 +302,12 @@ impl<'a> Handler<'a> {
             Usage(format!("cannot run {program}: {error}; {CHECK_INTERPRETER}"))
         });
         Ok(child?)
+    }
+}
+
+impl Run {
+    fn is_ok(&self) -> bool {
+        self.status.success() && !self.timed_out && !self.is_interrupted
     }
 }
 

@@ -13,7 +13,7 @@ use roundelay_program::output::PeerState;
 use std::collections::BTreeMap;
 use tokio::{sync::mpsc, time::sleep};
 
-/// The last reported state of each node that has not left.
+/// The last reported state of each node in the list.
 type Known = BTreeMap<String, MemberLine>;
 
 pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
@@ -51,7 +51,7 @@ fn changes(
 ) -> impl Iterator<Item = MemberLine> + use<> {
     let mut before = std::mem::take(known);
     let mut changes = Vec::new();
-    for member in members.into_iter().filter(|member| member.state != PeerState::Left) {
+    for member in members {
         let old = before.remove(&member.name);
         let is_joining = member.state == PeerState::Up && member.role == Role::Outside;
         if member.state == PeerState::Suspect || is_joining {
@@ -65,13 +65,22 @@ fn changes(
             }
             old => old,
         };
-        if old.is_none_or(|old| is_change(&old, &member)) {
-            changes.push(member.clone());
+        match old {
+            Some(old) if !is_change(&old, &member) => {}
+            Some(old) if member.state == PeerState::Left => changes.push(as_left(old)),
+            // A new watcher also reports a node that has left. Its handler may have seen that node before.
+            _ => changes.push(member.clone()),
         }
         known.insert(member.name.clone(), member);
     }
-    let left = before.into_values().map(|old| MemberLine { state: PeerState::Left, ..old });
-    changes.into_iter().chain(left)
+
+    let unlisted = before.into_values().filter(|old| old.state != PeerState::Left);
+    changes.into_iter().chain(unlisted.map(as_left))
+}
+
+/// A node that has left keeps its last role and address, by which a handler knows it.
+fn as_left(old: MemberLine) -> MemberLine {
+    MemberLine { state: PeerState::Left, ..old }
 }
 
 /// Whether a node has stopped and returned between two lists.
@@ -121,6 +130,17 @@ mod tests {
         let line = |state| MemberLine::member("a", state);
         let states = [Left, Up, Suspect, Up, Suspect, Down, Down, Up, Left, Left].into_iter();
         let found = states.flat_map(|state| changes(&mut known, vec![line(state)]));
-        assert_eq!(found.map(|it| it.state).collect::<Vec<_>>(), [Up, Down, Up, Left]);
+        assert_eq!(found.map(|it| it.state).collect::<Vec<_>>(), [Left, Up, Down, Up, Left]);
+    }
+
+    #[test]
+    fn new_watcher_hears_once_of_each_node_that_is_away() {
+        let mut known = Known::new();
+        let list = || vec![MemberLine::member("a", Down), MemberLine::member("b", Left)];
+        let mut states = |list| changes(&mut known, list).map(|it| it.state).collect::<Vec<_>>();
+
+        assert_eq!(states(list()), [Down, Left]);
+        assert_eq!(states(list()), []);
+        assert_eq!(states(Vec::new()), [Left]);
     }
 }

@@ -13,7 +13,10 @@ use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
-use tokio::{sync::OnceCell, time::sleep};
+use tokio::{
+    sync::{Mutex, OnceCell},
+    time::sleep,
+};
 
 /// How long the subscriber skips towards a value before it asks again. A restarted agent may have lost that value.
 const AWAITED_MAX: Duration = Duration::from_secs(1);
@@ -31,11 +34,18 @@ pub(super) struct Replacements {
     /// The current value of each topic whose older ones are being skipped, and the time of that answer. With a new
     /// question for each value, a fast publisher could keep the handler from ever running.
     awaited: RefCell<BTreeMap<String, (v1::Rumor, Instant)>>,
+    /// The paused values take turns, so that the agent gets one question per second, however many of them fail.
+    turn: Mutex<()>,
 }
 
 impl Replacements {
-    pub(super) fn new(target: Target, wants_history: bool) -> Self {
-        Self { target, history: wants_history.then(OnceCell::new), awaited: RefCell::default() }
+    pub(super) fn new(target: Target) -> Self {
+        Self { target, history: None, awaited: RefCell::default(), turn: Mutex::default() }
+    }
+
+    /// Notes that the subscriber has asked for earlier messages.
+    pub(super) fn expect_history(&mut self) {
+        self.history = Some(OnceCell::new());
     }
 
     /// Returns the change that follows this value or removal. None for a plain message, or if the agent knows of none.
@@ -64,9 +74,10 @@ impl Replacements {
         is_newer.then(|| Replacement::Value(current.into()))
     }
 
-    /// Waits until a change follows this value or removal. Never returns for a plain message.
+    /// Waits until a change follows this value or removal.
     pub(super) async fn wait_for(&self, value: &v1::Rumor) {
         loop {
+            let _turn = self.turn.lock().await;
             sleep(AWAITED_MAX).await;
             if self.find(value).await.is_some() {
                 return;

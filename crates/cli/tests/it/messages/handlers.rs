@@ -71,6 +71,24 @@ fn handlers_run_one_at_a_time() {
 }
 
 #[test]
+fn command_after_the_separator_is_the_handler() {
+    let group = agents(1, 0);
+    group.ok(0, "publish news one");
+    group.ok(0, "send two");
+    group.dir.shell("printf '#!/bin/sh\\necho $(cat) \"$@\"\\n' >show; chmod +x show");
+
+    assert_eq!(group.ok(0, "subscribe news --once -- ./show a --once"), "one a --once\n");
+    assert_eq!(group.ok(0, "subscribe --once -- ./show"), "one\n");
+    assert_eq!(group.ok(0, "deliveries --once -- cat"), "two\n");
+    assert_eq!(group.ok(0, "subscribe --once --raw -- news"), "one\n");
+
+    group.run(0, "subscribe news --once -- show").reports(2, "news --exec ./show`");
+    group.run(0, "subscribe news --once -- other").prints(0, "one").reports(0, "as a topic");
+    group.run(0, "deliveries --raw -- ./show").reports(2, "cannot be used with");
+    group.run(0, "members -- ./show").reports(2, "--watch");
+}
+
+#[test]
 fn failing_handler_is_retried() {
     let group = agents(1, 0);
     group.spawn(0, "publish codes").pipe("7\n0\n").ok();

@@ -23,6 +23,19 @@ fn dead_observer_is_shown_until_forgotten() {
 }
 
 #[test]
+fn new_watcher_hears_of_machines_that_are_away() {
+    let mut group = agents(3, 1);
+    group.kill(&[3]);
+    group.remove(2).stop();
+
+    let _watcher =
+        handle(&group, "members --watch", "echo $ROUNDELAY_MEMBER $ROUNDELAY_MEMBER_STATE >>log");
+    for line in ["web1 up", "web2 up", "web3 left", "web4 down"] {
+        wait_until(line, || group.dir.read("log").contains(line));
+    }
+}
+
+#[test]
 fn silent_observers_are_not_up() {
     let group = agents(1, 2);
     let up = || group.ok(0, "members").matches("is up").count();

@@ -54,7 +54,7 @@ fn name_follows_a_new_group() {
     group.join(0, "--data-dir $NAME");
     group.ok(0, "send new");
     let ended = group.run(0, "deliveries --as a --count 1 --raw");
-    assert!(ended.stdout == "new\n" && ended.stderr.contains("a new group"), "{}", ended.stderr);
+    assert_eq!(ended.reports(1, "a new group").stdout, "new\n");
 }
 
 #[test]

@@ -91,6 +91,14 @@ impl Consumer<'_> {
         batch.items.split_off(wanted)
     }
 
+    /// Counts an item. Returns false if it is beyond `--count`.
+    fn admit(&mut self, item: &Item) -> bool {
+        if item.is_notice() {
+            return true;
+        }
+        self.left.checked_sub(1).map(|left| self.left = left).is_some()
+    }
+
     /// Passes the values among these items to the place, before they are written.
     fn note_values(&mut self, items: &[Item]) -> anyhow::Result<()> {
         // The reader may get a value even if this process dies before the end of the batch.
@@ -110,14 +118,21 @@ impl Consumer<'_> {
         self.sync_and_commit(staged, saves)
     }
 
+    fn stage<'i>(
+        &mut self,
+        position: Option<&Position>,
+        unfinished: impl Iterator<Item = &'i Item> + Clone,
+    ) -> anyhow::Result<Option<Update>> {
+        let position = self.before(position, unfinished)?;
+        self.place.as_mut().zip(position).map(|(place, position)| place.stage(position)).transpose()
+    }
+
     fn sync_and_commit(&mut self, staged: Option<Update>, saves: &mut Saves) -> anyhow::Result<()> {
-        if staged.is_none() {
-            return Ok(());
-        }
+        let Some((place, staged)) = self.place.as_mut().zip(staged) else { return Ok(()) };
 
         // This fails for pipes and terminals, which have nothing to make durable.
         let _ = crate::os::sync_stdout();
-        self.commit(staged)?;
+        place.commit(staged)?;
 
         *saves = Saves { delayed: None, due: Instant::now() + SAVE_INTERVAL };
         Ok(())
@@ -132,6 +147,10 @@ impl Consumer<'_> {
             |item: &Item| item.is_notice() || (omits_reports && item.payload().is_none());
 
         loop {
+            if items.peek().is_some_and(|item| !item.is_notice()) {
+                self.note_message();
+            }
+
             let messages = iter::from_fn(|| items.next_if(|it| !is_aside(it)));
             if let Some(dir) = &self.receive.save {
                 self.save_files(dir, messages).await?;

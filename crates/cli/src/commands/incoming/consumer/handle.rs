@@ -1,0 +1,261 @@
+//! Starts the runs of a handler, and saves the position before its unfinished items.
+
+use super::{Consumer, tasks::Tasks};
+use crate::commands::incoming::{
+    batch::{Batch, Item},
+    handler::{Handler, Outcome, Task},
+    replacements::Replacement,
+    retries::Retries,
+};
+use futures_util::{StreamExt as _, future::abortable, stream::FuturesUnordered};
+use roundelay_client::streams::{Place, Position};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+struct Handling<'a, 'c> {
+    consumer: &'c mut Consumer<'a>,
+    handler: &'c Handler<'c>,
+    parallel: usize,
+    /// The items of the last batch that have not started, and the position after them.
+    waiting: VecDeque<Item>,
+    position: Option<Position>,
+    tasks: Tasks,
+    /// Whether a retry goes before a new item. They take turns, so that neither starves the other.
+    is_turn_of_retry: bool,
+    /// Whether the source may have further batches.
+    is_open: bool,
+    /// The topics whose current value has yet to come.
+    replaced: BTreeMap<String, Replacement>,
+    /// The number of items that were skipped after their last retry.
+    given_up: u64,
+    error: Option<anyhow::Error>,
+}
+
+impl Consumer<'_> {
+    /// Runs the handler for each item, at most `parallel` at a time.
+    pub(in crate::commands::incoming) async fn handle(
+        &mut self,
+        handler: &Handler<'_>,
+        parallel: usize,
+    ) -> anyhow::Result<()> {
+        let mut handling = Handling {
+            consumer: self,
+            handler,
+            parallel,
+            waiting: VecDeque::new(),
+            position: None,
+            tasks: Tasks::default(),
+            is_turn_of_retry: false,
+            is_open: true,
+            replaced: BTreeMap::new(),
+            given_up: 0,
+            error: None,
+        };
+
+        handling.run().await;
+        handling.verdict()
+    }
+}
+
+impl Handling<'_, '_> {
+    async fn run(&mut self) {
+        let handler = self.handler;
+        let mut running = FuturesUnordered::new();
+        let mut pauses = FuturesUnordered::new();
+
+        loop {
+            while let Some(Item::Notice(notice)) = self.waiting.pop_front_if(|it| it.is_notice()) {
+                self.consumer.tell_before_save(notice).await;
+            }
+
+            if running.len() < self.parallel
+                && let Some((number, mut task)) = self.next_task().await
+            {
+                running.push(async move { (number, handler.attempt(&mut task).await, task) });
+                continue;
+            }
+
+            if let Err(error) = self.save() {
+                self.fail(error);
+            }
+            let wants_batch = self.wants_batch();
+            let waits_for_pauses = self.waits_for_pauses();
+
+            tokio::select! {
+                Some((number, outcome, task)) = running.next() => {
+                    let Some(time) = self.on_outcome(number, outcome, &task) else { continue };
+
+                    let paused = task.clone();
+                    let (pause, abort) = abortable(async move {
+                        handler.pause(&paused, time).await;
+                        number
+                    });
+                    self.tasks.pause(number, task, abort);
+                    pauses.push(pause);
+                }
+                Some(woken) = pauses.next(), if waits_for_pauses => {
+                    if let Ok(number) = woken {
+                        self.tasks.wake(number);
+                    }
+                }
+                batch = self.consumer.next(), if wants_batch => self.on_batch(batch),
+                else => match self.last_value() {
+                    Some(value) => self.waiting.push_back(value),
+                    None => return,
+                },
+            }
+        }
+    }
+
+    async fn next_task(&mut self) -> Option<(u64, Task)> {
+        if self.consumer.stop.is_requested() {
+            return None;
+        }
+
+        let may_start = self.consumer.left > 0
+            && self.tasks.has_room(self.parallel)
+            && self.waiting.front().is_some_and(|item| !self.tasks.must_wait(item));
+        if (self.is_turn_of_retry || !may_start)
+            && let Some(retry) = self.tasks.start_due()
+        {
+            self.is_turn_of_retry = false;
+            return Some(retry);
+        }
+
+        let item = self.waiting.pop_front_if(|_| may_start)?;
+        self.is_turn_of_retry = true;
+        match self.tasks.replace_by(&item) {
+            // `--count` has already counted the older one.
+            Some(older) => self.handler.tell_replaced(&older).await,
+            None => self.consumer.left -= 1,
+        }
+
+        self.consumer.note_message();
+        self.consumer.note(&item, Place::begin);
+        if let Some(topic) = item.value_topic() {
+            self.replaced.remove(topic);
+        }
+        Some(self.tasks.start(item))
+    }
+
+    /// Returns the pause before the next run, if the task gets one.
+    fn on_outcome(
+        &mut self,
+        number: u64,
+        outcome: anyhow::Result<Outcome>,
+        task: &Task,
+    ) -> Option<Duration> {
+        match outcome {
+            Ok(Outcome::Finished) => self.finish(number, &task.item, true),
+            Ok(Outcome::GivenUp) => {
+                self.given_up += 1;
+                self.finish(number, &task.item, false);
+            }
+            Ok(Outcome::Replaced(replacement)) => {
+                self.tasks.remove(number);
+                self.replaced.extend(task.item.value_topic().map(|it| (it.into(), replacement)));
+                self.consumer.left += 1;
+            }
+            Ok(Outcome::Paused(time)) => return Some(time),
+            Ok(Outcome::Left) => self.tasks.leave(number, task.clone()),
+            Ok(Outcome::Stopped) => {}
+            Err(error) => self.fail(error),
+        }
+        None
+    }
+
+    fn finish(&mut self, number: u64, item: &Item, is_handled: bool) {
+        self.tasks.remove(number);
+        if let Some(place) = &self.consumer.place {
+            place.note_result(is_handled);
+        }
+        self.consumer.note(item, Place::finish);
+    }
+
+    /// Ends the command with this error, when the running handlers have finished.
+    fn fail(&mut self, error: anyhow::Error) {
+        self.error.get_or_insert(error);
+        self.consumer.stop.request();
+    }
+
+    fn wants_batch(&self) -> bool {
+        // The command has to fail anyway, and the rest of `--count` may never come.
+        let is_in_vain = !self.consumer.is_once && self.tasks.left().next().is_some();
+        let has_room = self.waiting.is_empty() && self.tasks.has_room(self.parallel);
+
+        self.is_open && self.consumer.left > 0 && has_room && !is_in_vain
+    }
+
+    /// The source of a reader without an end closes only with an error, which endless retries would hide.
+    fn waits_for_pauses(&self) -> bool {
+        self.is_open || self.handler.retries != Retries::Endless
+    }
+
+    fn on_batch(&mut self, batch: Option<Batch>) {
+        let Some(mut batch) = batch else {
+            self.is_open = false;
+            return;
+        };
+
+        batch.unpack();
+        self.waiting = batch.items.into();
+        self.position = batch.position;
+    }
+
+    fn save(&mut self) -> anyhow::Result<()> {
+        let unfinished = self.tasks.items().chain(&self.waiting);
+        let position = self.consumer.before(self.position.as_ref(), unfinished)?;
+        let Some((place, position)) = self.consumer.place.as_mut().zip(position) else {
+            return Ok(());
+        };
+
+        place.note_failing(self.tasks.failing() as u64);
+        if place.has_saved(&position) {
+            return Ok(());
+        }
+        place.stage(position).and_then(|update| place.commit(update))
+    }
+
+    /// Returns a current value that the source has ended without, as with `--once`.
+    fn last_value(&self) -> Option<Item> {
+        if self.is_cut_short() || !self.waiting.is_empty() {
+            return None;
+        }
+
+        self.replaced.values().find_map(|replacement| match replacement {
+            Replacement::Value(value) => Some(Item::Rumor(*value.clone())),
+            Replacement::Removal => None,
+        })
+    }
+
+    /// A replacement beyond `--count` is left for the next run, like any other message.
+    fn is_cut_short(&self) -> bool {
+        self.consumer.stop.is_requested() || self.consumer.left == 0
+    }
+
+    /// Fails if the handler has not applied all of its items, unless the command was stopped.
+    fn verdict(mut self) -> anyhow::Result<()> {
+        self.error.take().map_or(Ok(()), Err)?;
+
+        let mut left = self.tasks.left();
+        if let Some(first) = left.next() {
+            return Err(self.handler.failure(first, left.count()));
+        }
+
+        if let Some(topic) = self.replaced.keys().next().filter(|_| !self.is_cut_short()) {
+            anyhow::bail!(
+                "the handler has not got the current value of {topic}; run the command again"
+            );
+        }
+
+        anyhow::ensure!(
+            self.given_up == 0 || self.consumer.stop.is_requested(),
+            "the handler has failed for {} of {} messages",
+            self.given_up,
+            self.tasks.count
+        );
+        Ok(())
+    }
+}
