@@ -78,7 +78,7 @@ fn changes(
     changes.into_iter().chain(unlisted.map(as_left))
 }
 
-/// A node that has left keeps its last role and address, by which a handler knows it.
+/// A node that has left keeps its last role and address, so that a handler recognizes it.
 fn as_left(old: MemberLine) -> MemberLine {
     MemberLine { state: PeerState::Left, ..old }
 }

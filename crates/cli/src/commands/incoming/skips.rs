@@ -1,4 +1,4 @@
-//! The files by which a user makes a reader skip one item whose handler fails.
+//! Lets a user skip one item whose handler fails, by creating a file.
 //!
 //! A file names exactly one item, which a signal cannot. Unlike a flag, it needs no restart and no change of a service,
 //! and it also reaches the next run of a reader that cron starts.
