@@ -307,9 +307,17 @@ impl Link {
         }
     }
 
+    /// Converts an error within the answers of a read. A reader that has lost its turn for a large message only has to ask again.
+    fn check_read<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
+        answer.map_err(|status| match Failure::of(&status) {
+            Failure::RefusedForNow => Retry::Always.mark(self.agent.explain(&status)),
+            _ => self.agent.explain(&status),
+        })
+    }
+
     /// The next item of a stream that should not end.
     pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
-        let item = self.check(next)?.ok_or_else(|| self.agent.stopped())?;
+        let item = self.check_read(next)?.ok_or_else(|| self.agent.stopped())?;
         self.note_item();
         Ok(item)
     }

@@ -16,9 +16,9 @@ use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use prost::Message;
-use roundelay_client::api::{Codec, MESSAGE_BYTES_MAX, Reply, invalid, unavailable};
+use roundelay_client::api::{Codec, MESSAGE_BYTES_MAX, Reply, invalid, refused, unavailable};
 use tokio::sync::mpsc;
-use tonic::{Status, Streaming, body::Body, codec::Codec as _};
+use tonic::{Code, Status, Streaming, body::Body, codec::Codec as _};
 
 /// Small answers are sent together up to this size.
 const FULL_BYTES: usize = 32 << 10;
@@ -26,7 +26,7 @@ const FULL_BYTES: usize = 32 << 10;
 const PART_BYTES: usize = 64 << 10;
 
 const IDLE: &str =
-    "the client has paused within a large message while others waited; read it again";
+    "the client has paused within a large message while others waited";
 
 /// A response stream.
 pub(super) type Items<T> = BoxStream<'static, Result<T, Status>>;
@@ -49,7 +49,7 @@ struct Transfer {
 /// Serves a call with one request.
 pub(super) async fn serve<R, T, F>(
     request: Request<Body>,
-    budget: Budget,
+    budget: &Budget,
     call: impl FnOnce(tonic::Request<R>) -> F,
 ) -> Response<Body>
 where
@@ -63,7 +63,7 @@ where
         Err(error) => return error.into_http(),
     };
 
-    let mut response = Response::new(body(items, budget));
+    let mut response = Response::new(body(items, budget.clone()));
     *response.headers_mut() = metadata.into_headers();
     response
         .headers_mut()
@@ -76,6 +76,10 @@ where
     R: Message + Default + 'static,
 {
     let (parts, body) = request.into_parts();
+    if parts.headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity") {
+        return Err(refused(Code::Unimplemented, "the agent takes no compressed requests"));
+    }
+
     let decoder = Codec::<(), R>::default().decoder();
 
     let mut messages = Streaming::new_request(decoder, body, None, Some(MESSAGE_BYTES_MAX));

@@ -14,7 +14,7 @@ use roundelay_client::api::{
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tonic::{Code, Request, Status};
 
-const SERVICE_PATH: &str = "/roundelay.client.v1.Agent/";
+pub(super) const SERVICE_PATH: &str = "/roundelay.client.v1.Agent/";
 /// The calls of a confined connection. The service checks that each one concerns the lock of that connection.
 const LOCK_CALLS: [&str; 5] = ["Lock", "Unlock", "Decline", "ReportStopping", "ReportLeftover"];
 

@@ -3,11 +3,11 @@
 use super::{
     answers,
     budget::Budgets,
-    confinement::Confinement,
+    confinement::{Confinement, SERVICE_PATH},
     needs,
     service::{Calls, Service},
     slot::Slot,
-    uploads,
+    uploads::{self, Requests, Turn},
     waiting::Waiting,
 };
 use crate::{
@@ -20,7 +20,7 @@ use futures_util::{
     future::{BoxFuture, FutureExt as _},
     stream,
 };
-use http::{Request, Response, Uri, Version, header};
+use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
 use roundelay_agent_core::readiness::Reaction;
 use roundelay_client::api::{
@@ -30,7 +30,6 @@ use roundelay_client::api::{
 use std::{
     convert::Infallible,
     future::{pending, ready},
-    mem::take,
     ops::ControlFlow,
     sync::Arc,
     task::{Context, Poll},
@@ -175,50 +174,36 @@ impl Stage {
 }
 
 /// Makes a call. Its large requests and answers wait for their turn.
-async fn dispatch(
-    service: Service,
-    budgets: &Budgets,
-    mut request: Request<Body>,
-) -> Response<Body> {
-    let uri = request.uri().clone();
-    let name = name_of(&uri);
-    let budget = match name {
-        "Publish" | "PublishStream" => &budgets.published,
-        "Send" | "SendStream" => &budgets.sent,
-        _ => &budgets.other_requests,
-    };
-
-    let (body, turn) =
-        uploads::in_turn(take(request.body_mut()), budget.clone(), name.ends_with("Stream"));
-    *request.body_mut() = body;
-    request.extensions_mut().insert(turn.clone());
-
-    let budget = budgets.answers.clone();
+async fn dispatch(service: Service, budgets: &Budgets, request: Request<Body>) -> Response<Body> {
     let values = async |request| {
         Ok(service.values(request).await?.map(|page| stream::iter([Ok(page)]).boxed()))
     };
-    match name {
-        "Listen" => answers::serve(request, budget, |it| service.listen(it)).await,
-        "Subscribe" => answers::serve(request, budget, |it| service.subscribe(it)).await,
-        "Deliveries" => answers::serve(request, budget, |it| service.deliveries(it)).await,
-        "Values" => answers::serve(request, budget, values).await,
-        _ => {
-            let mut agent = AgentServer::new(service.clone())
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(ANSWER_BYTES_MAX);
-            let Ok(answer) = agent.call(request).await;
-            answer
-        }
-    }
-}
 
-fn name_of(call: &Uri) -> &str {
-    call.path().rsplit('/').next().unwrap_or_default()
+    let Budgets { publish, send, set, get, readers, .. } = budgets;
+    let (request, _turn) = match request.uri().path().strip_prefix(SERVICE_PATH).unwrap_or_default() {
+        "Listen" => return answers::serve(request, readers, |it| service.listen(it)).await,
+        "Subscribe" => return answers::serve(request, readers, |it| service.subscribe(it)).await,
+        "Deliveries" => return answers::serve(request, readers, |it| service.deliveries(it)).await,
+        "Values" => return answers::serve(request, get, values).await,
+
+        "Publish" => uploads::in_turn(request, publish, Requests::One),
+        "PublishStream" => uploads::in_turn(request, publish, Requests::Many),
+        "Send" => uploads::in_turn(request, send, Requests::One),
+        "SendStream" => uploads::in_turn(request, send, Requests::Many),
+        "Retain" | "ChangeValue" => uploads::in_turn(request, set, Requests::One),
+        _ => (request, Turn::default()),
+    };
+
+    let mut agent = AgentServer::new(service.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(ANSWER_BYTES_MAX);
+    let Ok(answer) = agent.call(request).await;
+    answer
 }
 
 /// Refuses a call that its caller may not make, that has no room, or whose need the agent cannot meet.
 fn check(calls: &Calls, slot: &Slot, request: &Request<Body>) -> Result<(), Status> {
-    let name = name_of(request.uri());
+    let name = request.uri().path().rsplit('/').next().unwrap_or_default();
     let need = needs::of(name)
         .ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
     if needs::is_for_agents(name) {

@@ -3,6 +3,7 @@
 use super::budget::{Budget, Room, SMALL_BYTES};
 use bytes::{Buf as _, Bytes};
 use futures_util::{TryStreamExt as _, stream};
+use http::Request;
 use http_body_util::{BodyDataStream, BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use roundelay_client::api::{MESSAGE_BYTES_MAX, unavailable};
@@ -14,44 +15,59 @@ pub(super) const PREFIX_BYTES: usize = 5;
 
 const IDLE: &str =
     "the client has paused within a large message while others waited; send it again";
+const CROWDED: &str = "too many large messages are waiting for their turn; try again";
 
 /// The memory of the last request of a call. Clones share it, and the last one frees it.
 #[derive(Clone, Default)]
 pub(crate) struct Turn(Arc<Mutex<Option<Room>>>);
 
+/// The number of requests in a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Requests {
+    One,
+    /// The call reads the next one when it has passed on the last.
+    Many,
+}
+
 struct Upload {
     chunks: BodyDataStream<Body>,
     /// The bytes that have arrived, and were not passed on.
     unread: Bytes,
-    /// The bytes that the current message still lacks, and whether it has a turn.
+    /// The bytes that the current message still lacks.
     missing: usize,
-    is_large: bool,
-    /// Whether the call has many requests. It reads the next one when it has passed on the last.
-    is_stream: bool,
+    has_turn: bool,
+    requests: Requests,
     budget: Budget,
     turn: Turn,
 }
 
-/// Returns a body that waits before each large message. The caller keeps the turn for as long as the call has its request.
-pub(super) fn in_turn(body: Body, budget: Budget, is_stream: bool) -> (Body, Turn) {
+/// Lets a call wait before each large request. The caller keeps the turn for as long as the call has its request.
+pub(super) fn in_turn(call: Request<Body>, budget: &Budget, requests: Requests) -> (Request<Body>, Turn) {
+    let (mut parts, body) = call.into_parts();
     let turn = Turn::default();
     let upload = Upload {
         chunks: body.into_data_stream(),
         unread: Bytes::new(),
         missing: 0,
-        is_large: false,
-        is_stream,
-        budget,
+        has_turn: false,
+        requests,
+        budget: budget.clone(),
         turn: turn.clone(),
     };
 
     let frames = stream::try_unfold(upload, async |mut upload| {
         Ok::<_, Status>(upload.next().await?.map(|part| (Frame::data(part), upload)))
     });
-    (Body::new(StreamBody::new(frames)), turn)
+    parts.extensions.insert(turn.clone());
+    (Request::from_parts(parts, Body::new(StreamBody::new(frames))), turn)
 }
 
 impl Turn {
+    /// Returns the turn of a call. The calls of the agent itself need none.
+    pub(crate) fn of<T>(call: &tonic::Request<T>) -> Self {
+        call.extensions().get().cloned().unwrap_or_default()
+    }
+
     /// Lets the next client in, because the call no longer has a copy of its payload.
     pub(crate) fn end(&self) {
         self.set(None);
@@ -68,20 +84,16 @@ impl Upload {
             return self.begin_message().await;
         }
 
-        let part = if self.is_large {
-            let budget = self.budget.clone();
-            budget.unless_idle(self.read(self.missing)).await.ok_or_else(|| unavailable(IDLE))??
-        } else {
-            self.read(self.missing).await?
-        };
+        let part = self.read(self.missing).await?;
         self.missing -= part.as_ref().map_or(0, Bytes::len);
         Ok(part)
     }
 
     /// Returns the prefix of the next message. The gRPC library allocates the whole message when it sees that.
     async fn begin_message(&mut self) -> Result<Option<Bytes>, Status> {
-        if self.is_stream {
+        if self.requests == Requests::Many {
             self.turn.end();
+            self.has_turn = false;
         }
 
         let mut prefix = Vec::new();
@@ -94,10 +106,11 @@ impl Upload {
         }
 
         self.missing = (&prefix[1..]).get_u32() as usize;
-        self.is_large = (SMALL_BYTES + 1..=MESSAGE_BYTES_MAX).contains(&self.missing);
-        if self.is_large {
+        if (SMALL_BYTES + 1..=MESSAGE_BYTES_MAX).contains(&self.missing) {
+            self.has_turn = true;
             self.turn.end();
-            self.turn.set(Some(self.budget.queue().await.take(self.missing).await));
+            let room = self.budget.admit(self.missing).await.ok_or_else(|| unavailable(CROWDED))?;
+            self.turn.set(Some(room));
         }
         Ok(Some(prefix.into()))
     }
@@ -105,7 +118,14 @@ impl Upload {
     /// Returns up to this many bytes, or None at the end of the body.
     async fn read(&mut self, bytes: usize) -> Result<Option<Bytes>, Status> {
         while self.unread.is_empty() {
-            let Some(chunk) = self.chunks.try_next().await? else { return Ok(None) };
+            let next = if self.has_turn {
+                let next = self.budget.unless_idle(self.chunks.try_next()).await;
+                next.ok_or_else(|| unavailable(IDLE))?
+            } else {
+                self.chunks.try_next().await
+            };
+
+            let Some(chunk) = next? else { return Ok(None) };
             self.unread = chunk;
         }
         Ok(Some(self.unread.split_to(bytes.min(self.unread.len()))))
@@ -114,7 +134,7 @@ impl Upload {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::budget::IDLE_MAX, *};
+    use super::{super::budget::IDLE_MAX, Requests::{Many, One}, *};
     use futures_util::{Stream, StreamExt as _};
     use roundelay_client::api::Failure;
     use tokio::time::timeout;
@@ -125,16 +145,17 @@ mod tests {
         [&[0][..], &(bytes as u32).to_be_bytes(), &vec![7; bytes]].concat()
     }
 
-    fn body(chunks: impl Stream<Item = Vec<u8>> + Send + 'static) -> Body {
-        Body::new(StreamBody::new(chunks.map(|it| Ok::<_, Status>(Frame::data(Bytes::from(it))))))
+    fn call(chunks: impl Stream<Item = Vec<u8>> + Send + 'static) -> Request<Body> {
+        let frames = chunks.map(|it| Ok::<_, Status>(Frame::data(Bytes::from(it))));
+        Request::new(Body::new(StreamBody::new(frames)))
     }
 
     /// Returns the turn, or None if the request still waits after a minute.
-    async fn upload(budget: &Budget, request: Vec<u8>, is_stream: bool) -> Option<Turn> {
+    async fn upload(budget: &Budget, request: Vec<u8>, requests: Requests) -> Option<Turn> {
         let chunks: Vec<_> = request.chunks(4093).map(<[u8]>::to_vec).collect();
-        let (body, turn) = in_turn(body(stream::iter(chunks)), budget.clone(), is_stream);
+        let (call, turn) = in_turn(call(stream::iter(chunks)), budget, requests);
 
-        let read = timeout(12 * IDLE_MAX, body.collect()).await.ok()?;
+        let read = timeout(12 * IDLE_MAX, call.into_body().collect()).await.ok()?;
         assert_eq!(read.unwrap().to_bytes(), request);
         Some(turn)
     }
@@ -142,14 +163,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_large_requests_wait_for_their_turn() {
         let budget = Budget::new(LARGE);
-        let first = upload(&budget, message(2 * LARGE), false).await.unwrap();
+        let first = upload(&budget, message(2 * LARGE), One).await.unwrap();
 
-        assert!(upload(&budget, message(LARGE), false).await.is_none());
-        assert!(upload(&budget, message(SMALL_BYTES), false).await.is_some());
-        assert!(upload(&budget, vec![0, 255, 0, 0, 0, 1], false).await.is_some());
+        assert!(upload(&budget, message(LARGE), One).await.is_none());
+        assert!(upload(&budget, message(SMALL_BYTES), One).await.is_some());
+        assert!(upload(&budget, vec![0, 255, 0, 0, 0, 1], One).await.is_some());
 
         first.end();
-        assert!(upload(&budget, message(LARGE), false).await.is_some());
+        assert!(upload(&budget, message(LARGE), One).await.is_some());
     }
 
     #[tokio::test(start_paused = true)]
@@ -157,18 +178,18 @@ mod tests {
         let budget = Budget::new(LARGE);
         let messages = [4086, LARGE, 0, LARGE].map(message).concat();
 
-        let _first = upload(&budget, messages, true).await.unwrap();
-        assert!(upload(&budget, message(LARGE), false).await.is_some());
+        let _first = upload(&budget, messages, Many).await.unwrap();
+        assert!(upload(&budget, message(LARGE), One).await.is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn paused_client_loses_its_turn_only_if_another_one_waits() {
         let budget = Budget::new(LARGE);
         let half = stream::iter([message(LARGE)[..LARGE / 2].to_vec()]).chain(stream::pending());
-        let mut paused = tokio::spawn(in_turn(body(half), budget.clone(), false).0.collect());
+        let mut paused = tokio::spawn(in_turn(call(half), &budget, One).0.into_body().collect());
         assert!(timeout(12 * IDLE_MAX, &mut paused).await.is_err());
 
-        assert!(upload(&budget, message(LARGE), false).await.is_some());
+        assert!(upload(&budget, message(LARGE), One).await.is_some());
         assert_eq!(Failure::of(&paused.await.unwrap().unwrap_err()), Failure::RefusedForNow);
     }
 }

@@ -69,8 +69,8 @@ pub(crate) struct Saved {
 }
 
 enum Job {
-    /// Replaces the row of a topic, or removes it.
-    Change(Topic, Option<Arc<Value>>),
+    /// Replaces the row of a topic, or removes it, by this time.
+    Change(Topic, Option<Arc<Value>>, Instant),
     /// Replaces the last accepted batch.
     Batch(Batch),
     /// The number of the last change so far.
@@ -133,7 +133,7 @@ impl ValueFile {
 
     /// Saves a value or its removal in the background.
     pub(crate) fn save(&self, value: Arc<Value>) {
-        self.writer.send(Job::Change(value.topic.clone(), Some(value)));
+        self.writer.send(Job::Change(value.topic.clone(), Some(value), Instant::now() + LINGER));
     }
 
     /// Saves a batch in place of the last one, together with all earlier changes.
@@ -142,7 +142,7 @@ impl ValueFile {
     }
 
     pub(crate) fn forget(&self, topic: Topic) {
-        self.writer.send(Job::Change(topic, None));
+        self.writer.send(Job::Change(topic, None, Instant::now() + LINGER));
     }
 
     /// Takes the number of the last change so far.
@@ -178,9 +178,9 @@ impl Store for Writer {
 
     fn add(&mut self, job: Job) {
         match job {
-            Job::Change(topic, value) => {
+            Job::Change(topic, value, due) => {
                 self.unsaved.insert(topic, value);
-                self.due.get_or_insert_with(|| Instant::now() + LINGER);
+                self.due.get_or_insert(due);
             }
             Job::Batch(batch) => self.batch = Some(batch),
             Job::Mark(change) => self.mark = Some(change),

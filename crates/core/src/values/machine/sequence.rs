@@ -225,7 +225,7 @@ impl Values {
         // The disk gets the values of the earlier batch before it loses that batch.
         self.commit(cx);
 
-        let Sequence { member: Some(member), requests, .. } = &mut *self.sequence else { return };
+        let Sequence { member: Some(member), requests, recent, .. } = &mut *self.sequence else { return };
         member.accepted += 1;
         member.proposer = from;
         if let Some(outcomes) = outcomes {
@@ -234,6 +234,12 @@ impl Values {
 
         let Some(values) = values else { return };
         requests.on_batch(&values);
+
+        // A member that stays accepts every batch, but may miss its commit. The batch takes effect all the same (K15), and
+        // before any sequencer decides another change.
+        for value in &values {
+            recent.remember(value.version);
+        }
 
         let batch = Batch { group: member.group, round: member.last_round(), values };
         cx.emit(Event::Accepted(batch.clone()));
@@ -249,7 +255,6 @@ impl Values {
 
         let batch = self.sequence.batch.as_ref().filter(|it| it.round == member.last_round());
         for value in batch.map(|it| it.values.clone()).unwrap_or_default() {
-            self.sequence.recent.remember(value.version);
             self.merge(value, cx);
         }
         self.sequence.requests.report(cx);

@@ -100,6 +100,30 @@ fn late_attempt_needs_a_sequencer_that_remembers_all_changes_since_its_base() {
 }
 
 #[test]
+fn member_remembers_a_batch_whose_commit_it_has_missed() {
+    let mut node = loaded(Vec::new());
+    let mut propose = |view, round, counter, writer| {
+        if round == 1 {
+            let members = testing::view_with(view, &[(1, 1), (0, 1)]);
+            let mut effects = Vec::new();
+            let mut cx = Context::new(node.now, &mut node.rng, &mut effects);
+            node.machine.on_view(Some((1, &members)), id(0), &mut cx);
+        }
+
+        let value = Value::new(topic(0), Version::new(counter, writer), name(1), 1, Some("x".into()));
+        let step = Step::Propose { round, values: Some(vec![Arc::new(value)]), outcomes: None };
+        receive(&mut node, 1, Message::Sequence { view, step });
+    };
+    propose(1, 1, 1, 11);
+    propose(1, 2, 2, 12);
+    propose(2, 1, 3, 13);
+    install(&mut node, 3, 1);
+
+    let late = node.command(change(1, 12, 0, Base::Since(Version::new(1, 11))));
+    assert_eq!(outcomes(late), [Outcome::Repeated(Version::new(2, 12))]);
+}
+
+#[test]
 fn withdrawn_change_is_neither_submitted_again_nor_answered() {
     let mut node = loaded(Vec::new());
     install(&mut node, 1, 2);
