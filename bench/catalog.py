@@ -76,6 +76,11 @@ def _pipe(
     return Benchmark(measure, [row], others, rounds=3, difference=difference)
 
 
+def _publish_from(language: str) -> Benchmark:
+    measure = partial(workloads.publish_from, language=language)
+    return _pipe(f"`publish_all` in {language}", measure, {"NATS": nats.publish}, "")
+
+
 def _failover(text: str, own: type[Service], others: dict[str, type[Service]], difference: str) -> Benchmark:
     return Benchmark(
         partial(commands.failover, kind=own),
@@ -191,7 +196,8 @@ COMPARISON = {
         "`publish`",
         workloads.publish,
         {"NATS": nats.publish, "Redis": peers.redis_pipe},
-        "NATS stores nothing, and Redis keeps all messages on one server. Each agent keeps the last 128 MiB.",
+        "NATS stores nothing, and Redis keeps all messages on one server. "
+        "Each agent keeps the last 128 MiB, and a second one confirms each line.",
     ),
     "stored": Benchmark(
         workloads.stored_lines,
@@ -253,6 +259,15 @@ SHORT = {
         partial(workloads.python, operation="locks"),
         [Row("ms", '`with roundelay.lock("x")` in a loop', "ms")],
         {"two empty calls": peers.empty_calls},
+    ),
+    "publish-python": _publish_from("Python"),
+    "publish-rust": _publish_from("Rust"),
+    "publish-single": Benchmark(
+        workloads.publish_each,
+        [Row("command", "`roundelay publish t line`", "ms"), Row("python", "`publish` in Python", "ms")],
+    ),
+    "publish-single-rust": Benchmark(
+        workloads.publish_each_in_rust, [Row("ms", "`publish` in Rust", "ms")], {"NATS": nats.publish_each}
     ),
     "values-large": _values(64),
     "values-small": _values(2048),

@@ -27,6 +27,20 @@ def locks(count: int) -> float:
     return median
 
 
+def publish_each(count: int) -> float:
+    return median_ms(lambda: roundelay.publish("t", "line"), count)
+
+
+def publish_all(count: int) -> float:
+    """Returns when the call began, in milliseconds since 1970."""
+    lines = [f"line{number}" for number in range(count)]
+    roundelay.members()
+
+    began = time.time()
+    roundelay.publish_all("t", lines)
+    return 1e3 * began
+
+
 def empty_calls(count: int) -> float:
     with grpc.insecure_channel(os.environ["ROUNDELAY_AGENT"]) as channel:
         check: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(
@@ -51,6 +65,8 @@ def named_stream(count: int, topic: str) -> float:
 if __name__ == "__main__":
     measures: dict[str, Callable[..., float]] = {
         "locks": locks,
+        "publish_each": publish_each,
+        "publish_all": publish_all,
         "empty_calls": empty_calls,
         "named_stream": named_stream,
     }

@@ -6,6 +6,7 @@ import select
 import socket
 import time
 
+from .timing import median_ms
 from .trial import Process, Trial, verify
 from .workloads import LINES
 
@@ -70,6 +71,18 @@ def publish(trial: Trial) -> float:
 
     verify(re.findall(rb"line\d+", received) == lines, "a line is missing, repeated or out of order")
     return seconds
+
+
+def publish_each(trial: Trial) -> float:
+    """Returns the milliseconds until the own server has one message. No other server confirms it."""
+    _, ports = _start(trial)
+    writer = Connection(trial, ports[0], b"unused")
+
+    def flush() -> None:
+        writer.send(_message(b"t", b"line") + b"PING\r\n")
+        writer.receive(b"PONG\r\n", 1)
+
+    return median_ms(flush, trial.count(2000))
 
 
 def jetstream(trial: Trial, storage: str) -> float:

@@ -1,5 +1,6 @@
 """The measurements of Roundelay. They use only what the earlier release has, too."""
 
+import json
 import random
 import re
 import socket
@@ -14,7 +15,7 @@ import grpc
 
 from .agents import Agent, Group
 from .timing import command_ms, meter
-from .trial import Figures, Trial, verify
+from .trial import Figures, Missing, Process, Trial, verify
 
 ROOT = Path(__file__).resolve().parents[1]
 LINES = 100_000
@@ -110,6 +111,38 @@ def publish(trial: Trial) -> Figures:
     numbers, seconds = _pipe(trial, ["publish", "t"], ["subscribe", "t", "--last", "1"])
     verify(sorted(numbers) == list(range(trial.count(LINES))), "a line is missing or repeated")
     return {"s": seconds}
+
+
+def publish_from(trial: Trial, language: str) -> Figures:
+    """Like `publish`, with one call of a client. The time leaves out the start of its program."""
+    _require_publish_all(trial)
+    agents = Group(trial, 3).agents
+    reader = _start_reader(trial, agents[-1], ["publish", "t"], ["subscribe", "t", "--last", "1"])
+    count = trial.count(LINES)
+
+    trial.env["PYTHONPATH"] = f"{trial.setup.client}:{ROOT}"
+    writers: dict[str, list[object]] = {
+        "Python": [sys.executable, "-m", "bench.client", "publish_all", count],
+        "Rust": [trial.setup.probes, "publish", "all", count, agents[0].address],
+    }
+    writer = trial.start(*writers[language])
+    reader.finish()
+    ended = time.time()
+
+    writer.finish()
+    verify(sorted(_numbers(reader)) == list(range(count)), "a line is missing or repeated")
+    return {"s": ended - json.loads(writer.output())["ms"] / 1e3}
+
+
+def publish_each(trial: Trial) -> Figures:
+    python_ms = python(trial, "publish_each")["ms"]
+    return {"command": command_ms(trial, trial.setup.program, "publish", "t", "line"), "python": python_ms}
+
+
+def publish_each_in_rust(trial: Trial) -> Figures:
+    _require_publish_all(trial)
+    address = Group(trial, 3).agents[0].address
+    return trial.figures(trial.setup.probes, "publish", "each", trial.count(2000), address)
 
 
 def stored_lines(trial: Trial) -> Figures:
@@ -220,15 +253,31 @@ def _pipe(trial: Trial, write: list[str], read: list[str]) -> tuple[list[int], f
     program = trial.setup.program
     count = trial.count(LINES)
     lines = trial.write("lines", "".join(f"line{number}\n" for number in range(count)))
-    last = Group(trial, 3).agents[-1]
-
-    trial.run(program, *write, "ready")
-    reader = trial.start(program, *read, "--count", count + 1, ROUNDELAY_AGENT=last.address)
-    reader.wait_until(lambda: "ready" in reader.output())
+    reader = _start_reader(trial, Group(trial, 3).agents[-1], write, read)
 
     began = time.perf_counter()
     trial.start(program, *write, stdin=lines).finish()
     reader.finish()
     seconds = time.perf_counter() - began
 
-    return [int(number) for number in re.findall(r"line(\d+)", reader.output())], seconds
+    return _numbers(reader), seconds
+
+
+def _start_reader(trial: Trial, agent: Agent, write: list[str], read: list[str]) -> Process:
+    """Returns a command that has read a first message, and ends after the lines."""
+    program = trial.setup.program
+    trial.run(program, *write, "ready")
+
+    reader = trial.start(program, *read, "--count", trial.count(LINES) + 1, ROUNDELAY_AGENT=agent.address)
+    reader.wait_until(lambda: "ready" in reader.output())
+    return reader
+
+
+def _numbers(reader: Process) -> list[int]:
+    return [int(number) for number in re.findall(r"line(\d+)", reader.output())]
+
+
+def _require_publish_all(trial: Trial) -> None:
+    """The Rust client of the probes cannot call an agent of version 0.1 either."""
+    if " 0.1." in trial.run(trial.setup.program, "--version"):
+        raise Missing("this version has no publish_all")

@@ -52,6 +52,9 @@ PEERS = {
     "send": ["JetStream"],
     "send-durable": ["JetStream"],
     "publish": ["NATS"],
+    "publish-python": ["NATS"],
+    "publish-rust": ["NATS"],
+    "publish-single-rust": ["NATS"],
 }
 
 

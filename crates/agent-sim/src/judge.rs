@@ -144,6 +144,11 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    /// Whether every agent has to know of another one, because the only group has several members.
+    pub(crate) fn has_several_members(&self) -> bool {
+        self.members.borrow().names.len() > 1 && !self.has(Fact::Forgotten)
+    }
+
     /// Returns the machines that have been starved at some time since this one.
     pub(crate) fn starved_since(&self, time: Duration) -> BTreeSet<String> {
         let entries = self.entries.borrow();

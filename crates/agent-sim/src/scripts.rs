@@ -20,6 +20,7 @@ mod partitions;
 mod pods;
 mod power;
 mod promptness;
+mod receipts;
 mod redundancy;
 mod repetitions;
 mod retired;

@@ -36,10 +36,7 @@ use std::{
     time::Duration,
 };
 use subscribers::Subscribers;
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout_at},
-};
+use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
 /// A publisher waits at least this long for the node to follow its rumor, even past its deadline.
@@ -55,8 +52,6 @@ pub(crate) struct Messages {
     pub(crate) earlier_ids: EarlierIds,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
-    /// Set before the node stops. The own rumors below this number are safe.
-    flushed: watch::Sender<Option<u64>>,
     published: AtomicU64,
     sent: AtomicU64,
     ordered_payloads: Payloads,
@@ -83,7 +78,6 @@ impl Messages {
             node,
             group,
             closing: Shutdown::new(),
-            flushed: watch::Sender::new(None),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             ordered_payloads: Payloads::default(),
@@ -123,7 +117,7 @@ impl Messages {
         topic: Topic,
         payload: Bytes,
     ) -> Result<u64, PublishError> {
-        self.enqueue_rumors(topic, vec![payload], None).await?.await[0]
+        self.enqueue_rumors(topic, vec![payload], None, false).await?.await[0]
     }
 
     /// Hands rumors to the node. The returned future waits for their sequence numbers.
@@ -132,9 +126,11 @@ impl Messages {
         topic: Topic,
         payloads: Vec<Bytes>,
         first_id: Option<MessageId>,
+        wants_receipt: bool,
     ) -> Result<impl Future<Output = Vec<Result<u64, PublishError>>> + use<>, PublishError> {
         let count = payloads.len() as u64;
-        let receipt = self.publisher(topic, first_id).enqueue_all(payloads).await?;
+        let publisher = self.publisher(topic, first_id).with_receipt(wants_receipt);
+        let receipt = publisher.enqueue_all(payloads).await?;
 
         // Counted now, because the rumors are published even if the client does not wait.
         self.published.fetch_add(count, Ordering::Relaxed);

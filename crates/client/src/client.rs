@@ -16,7 +16,8 @@ pub(crate) mod write;
 
 use crate::{
     AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
-    LockBuilder, Member, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
+    LockBuilder, Member, PublishAllBuilder, PublishBuilder, Run, Schedule, SendBuilder,
+    SubscribeBuilder, Value,
     api::v1,
     calls::set_paused,
     connector::Connector,
@@ -181,6 +182,9 @@ impl Client {
 
     /// Publishes a message to every machine, in no particular order. The value of the topic stays unchanged.
     ///
+    /// The call returns once another agent has the message, so that it survives the crash of any one agent. If the agent is
+    /// cut off, the call fails at its time limit or after 30 seconds, and the message keeps spreading.
+    ///
     /// ```no_run
     /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
     /// client.publish("deploys", "web 2.1").wait(roundelay_client::Audience::All).await?;
@@ -189,6 +193,23 @@ impl Client {
     /// ```
     pub fn publish(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
         PublishBuilder::new(self.clone(), topic, payload.into(), Retention::None)
+    }
+
+    /// Publishes many messages in their order, as fast as a pipe: it waits for another agent once, and not for each
+    /// message. An error names the messages whose outcome is unknown. Earlier ones are safe, and later ones were not sent.
+    ///
+    /// ```no_run
+    /// # async fn f(client: roundelay_client::Client) -> Result<(), roundelay_client::Error> {
+    /// client.publish_all("rows", (0..100_000).map(|row| format!("row {row}"))).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn publish_all(
+        &self,
+        topic: &str,
+        payloads: impl IntoIterator<Item = impl Into<Bytes>>,
+    ) -> PublishAllBuilder {
+        PublishAllBuilder::new(self.clone(), topic, payloads.into_iter().map(Into::into).collect())
     }
 
     /// Sets the value of a topic, which every machine keeps. It has 1 byte to 1 MiB.

@@ -45,7 +45,7 @@ pub use client::{
     read::{Delivery, Message, Value},
     stream::{DeliveriesBuilder, Event, Stream, SubscribeBuilder},
     version::Version,
-    write::{Audience, PublishBuilder, Published, SendBuilder, Sent},
+    write::{Audience, PublishAllBuilder, PublishBuilder, Published, SendBuilder, Sent},
 };
 
 // The agent and the commands use these modules, which may change in any release.

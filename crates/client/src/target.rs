@@ -65,6 +65,11 @@ impl Patience {
         }
     }
 
+    /// Whether the caller has chosen a time limit, which replaces those of the agent.
+    pub(crate) fn is_chosen(self) -> bool {
+        matches!(self, Self::Until(_) | Self::Endless)
+    }
+
     pub(crate) fn needs_running_agent(self) -> bool {
         matches!(self, Self::Once | Self::Brief)
     }

@@ -39,6 +39,10 @@ const ALONE: &str = "no other agent is connected, and this one keeps only 64 MiB
                      `roundelay doctor` shows which agents are missing";
 const UNCONFIRMED: &str =
     "the other agents have not yet received all data of this one; a link may be slow";
+const CUT_OFF: &str = "no other agent is connected; the message keeps spreading when one returns, and `roundelay \
+                       doctor` shows which agents are missing";
+const NO_RECEIPT: &str =
+    "no other agent has confirmed the message yet; it keeps spreading, and a link may be slow";
 const SEARCHING: &str = "the agent has just started, and is still looking for its group";
 const BEHIND: &str =
     "the agent is still fetching the messages that it has missed, or a link is slow";
@@ -63,6 +67,8 @@ pub enum Awaited {
     Members,
     /// Room in the agent for a published message.
     Room,
+    /// Another agent that confirms a published message.
+    Receipt,
     /// The values from before the start of the agent, and its disk.
     Value,
     /// This number of nodes, or all for 0.
@@ -230,8 +236,11 @@ impl Wait {
             | Awaited::Current
             | Awaited::Confirmation
             | Awaited::Members => self.cause_in_group(agent, status).await,
-            Awaited::Room if status.provisional => (None, Some(SEARCHING.into())),
-            Awaited::Room => (solitude(agent).await, Some(publishing_delay(&status).into())),
+            Awaited::Room | Awaited::Receipt if status.provisional => {
+                (None, Some(SEARCHING.into()))
+            }
+            Awaited::Room => publishing_cause(agent, &status, ALONE, UNCONFIRMED).await,
+            Awaited::Receipt => publishing_cause(agent, &status, CUT_OFF, NO_RECEIPT).await,
             Awaited::Value => (None, Some(UNSAVED.into())),
             Awaited::Audience(nodes) => (excess_audience(agent, nodes).await, Some(TOO_FEW.into())),
         };
@@ -277,18 +286,21 @@ fn no_answer(members: &[&str]) -> Option<String> {
     Some(format!("the agent has no answer from {names}; `roundelay doctor` shows why"))
 }
 
-fn publishing_delay(status: &v1::StatusResponse) -> &'static str {
-    // An id can only be checked against the stored messages once the agent has fetched them.
-    if doubt_of(status, Subject::Values) == Some(v1::Reason::Behind) { BEHIND } else { UNCONFIRMED }
-}
-
-/// Returns the cause if no other agent can take a message.
-async fn solitude(agent: &Agent) -> Option<String> {
-    let members = members(agent).await.ok()?.members;
-    let connected = members.iter().filter(|it| it.state() == State::Up).count();
-
+/// Returns `alone` as the fault if no other agent can take a message, and the cause of a long wait.
+async fn publishing_cause(
+    agent: &Agent,
+    status: &v1::StatusResponse,
+    alone: &str,
+    slow: &str,
+) -> (Option<String>, Option<String>) {
     // The agent lists itself.
-    (connected <= 1).then(|| ALONE.into())
+    let is_up = |member: &&v1::Member| member.state() == State::Up;
+    let is_alone =
+        members(agent).await.is_ok_and(|it| it.members.iter().filter(is_up).count() <= 1);
+
+    // An id can only be checked against the stored messages once the agent has fetched them.
+    let is_behind = doubt_of(status, Subject::Values) == Some(v1::Reason::Behind);
+    (is_alone.then(|| alone.into()), Some(if is_behind { BEHIND } else { slow }.into()))
 }
 
 /// Returns the cause if a message waits for more nodes than its group has.

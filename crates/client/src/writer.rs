@@ -43,7 +43,8 @@ const LATE_CONFLICT: &str = "the condition no longer holds, perhaps because an e
 #[derive(Clone, Debug)]
 pub enum Channel {
     Order,
-    /// The `audience` is the number of nodes to wait for, or 0 for all.
+    /// The `audience` is the number of nodes to wait for, or 0 for all. Without it, a plain message waits for one
+    /// other agent.
     Topic {
         topic: Topic,
         retention: Retention,
@@ -115,7 +116,7 @@ pub struct Writer {
 impl Channel {
     /// The time limit for a write. With an audience, the agent enforces the limit, and then reports the coverage.
     pub fn limit(&self, timeout: Option<Duration>) -> Option<Duration> {
-        let has_audience = matches!(self, Self::Topic { audience: Some(_), .. });
+        let has_audience = matches!(self, Self::Topic { audience: Some(0 | 2..), .. });
         timeout.map(|it| if has_audience { it.saturating_add(ANSWER_MARGIN) } else { it })
     }
 
@@ -128,8 +129,9 @@ impl Channel {
     pub fn awaited(&self) -> Awaited {
         match self {
             Self::Order => Awaited::Members,
+            Self::Topic { retention: Retention::None, audience: None, .. } => Awaited::Receipt,
+            Self::Topic { retention: Retention::None, audience: Some(1), .. } => Awaited::Room,
             Self::Topic { audience: Some(nodes), .. } => Awaited::Audience(*nodes),
-            Self::Topic { retention: Retention::None, .. } => Awaited::Room,
             Self::Topic { mode: Mode::Confirmed, .. } => Awaited::Confirmation,
             Self::Topic { mode: Mode::Conditional(_), .. } => Awaited::Members,
             Self::Topic { mode: Mode::Local, .. } => Awaited::Value,
@@ -172,24 +174,29 @@ impl Writer {
     pub(crate) fn under(under_lock: UnderLock, channel: Channel, id: Option<String>) -> Self {
         Self {
             series: Mutex::new(Series::new(id, matches!(channel, Channel::Order))),
+            backlog: Backlog::new(&channel),
             channel,
             under_lock: Mutex::new(under_lock),
-            backlog: Backlog::default(),
             has_open_call: AtomicBool::new(false),
         }
     }
 
-    /// Whether a message may take effect despite an error. The answered lines of a pipe count only if they may be lost.
+    /// Whether a message may take effect despite an error.
     pub fn may_have_sent(&self) -> bool {
         self.has_open_call.load(Ordering::Relaxed)
-            || self.backlog.has_doubt()
+            || self.backlog.under_way() > 0
             || self.series().in_doubt() > 0
+    }
+
+    /// Whether any message has got its answer.
+    pub(crate) fn has_answers(&self) -> bool {
+        self.series().has_answers()
     }
 
     /// The last attempt may have been refused, although an earlier one has taken effect.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         let lacks_answer =
-            self.channel.changes_value() && self.may_have_sent() && !self.series().has_answers();
+            self.channel.changes_value() && self.may_have_sent() && !self.has_answers();
         if !lacks_answer && self.series().in_doubt() == 0 {
             return error;
         }
@@ -298,7 +305,9 @@ impl Writer {
         let left = link.patience().deadline().map(|deadline| deadline - Instant::now());
         let within_ms = left.map(|left| left.as_millis() as u64);
         let audience = audience.map(|nodes| v1::Audience { nodes, within_ms });
-        let message = v1::PublishRequest { topic: topic.to_string(), payload, audience, id };
+        let is_patient = link.patience().is_chosen();
+        let message =
+            v1::PublishRequest { topic: topic.to_string(), payload, audience, id, is_patient };
 
         let published = if *retention == Retention::None {
             self.write(link, listener, calls.publish(message)).await?

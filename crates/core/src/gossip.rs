@@ -11,6 +11,7 @@
 //! | part | job | state |
 //! | --- | --- | --- |
 //! | `publisher` | publishes own rumors | the large rumor that is being sent in chunks |
+//! | `receipts` | asks a neighbour to confirm own rumors | what is wanted, and whom to ask |
 //! | `anti_entropy` | decides when to compare, and with whom | whose turn it is |
 //! | `comparison` | finds the differences from a neighbour | none |
 //! | `forwarding` | passes new rumors on, by the strategy | hot rumors, announcements |
@@ -35,6 +36,7 @@ mod membership;
 mod neighbors;
 mod prefix;
 mod publisher;
+mod receipts;
 mod repair;
 mod sequences;
 mod shared;

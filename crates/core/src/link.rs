@@ -52,6 +52,8 @@ impl Lane {
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent
             }
+            // A publisher waits for it. Its request must stay behind the rumors.
+            Message::Gossip(gossip::Message::Receipt(_)) => Self::Urgent,
             // Calls wait for these. Equal tables need no other message.
             Message::Values(message) if is_large_step(message) => Self::State,
             Message::Values(

@@ -296,6 +296,15 @@ impl Stack {
         self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
     }
 
+    /// Like [`Gossip::kept_end`], but a node that is its whole network waits for nobody.
+    pub fn kept_end(&self, origin: gossip::Origin, first: u64) -> u64 {
+        match self.gossip() {
+            Some(gossip) if self.is_whole_network() => gossip.known_end(origin).max(first),
+            Some(gossip) => gossip.kept_end(origin, first),
+            None => first,
+        }
+    }
+
     /// Returns the state of each peer according to the failure detector, corrected by what the view
     /// and gossip know.
     fn peer_states(&self) -> Vec<(NodeId, detector::State)> {
@@ -336,11 +345,15 @@ impl Stack {
         in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
     }
 
-    /// Returns whether unconfirmed rumors fill their share of the memory, although this node is its
-    /// whole network. A node without a view may still be waiting to join others.
+    /// Returns whether unconfirmed rumors fill their share of the memory, although nobody can take them.
     fn keeps_rumors_for_nobody(&self) -> bool {
+        self.gossip().is_some_and(Gossip::is_full) && self.is_whole_network()
+    }
+
+    /// Returns whether this node is its whole network. A node without a view may still be waiting to join others.
+    fn is_whole_network(&self) -> bool {
         self.view().is_some_and(|view| view.len() == 1)
-            && self.gossip().is_some_and(Gossip::is_full_and_alone)
+            && self.gossip().is_some_and(Gossip::knows_nobody)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Gossip: methods of the node, and the streams that they return.
 
 use crate::{
+    backoff::Backoff,
     bounded_queue::Stopped,
     error::{PublishError, TopicError},
     mailbox::{Mailbox, Subscribers, Wanted},
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{
-    NodeId,
+    InstanceId, NodeId,
     gossip::{Block, Gossip, Member, Origin, Topic},
     id::MessageId,
 };
@@ -22,8 +23,12 @@ use std::{
     pin::Pin,
     sync::{Arc, atomic::Ordering},
     task::{Context, Poll, ready},
+    time::Duration,
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
+
+/// The pauses between the checks of [`Node::request_keeper`].
+const KEEPER_BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_secs(1));
 
 impl Node {
     /// Publishes a rumor, which every connected node receives once. Waits while too many earlier rumors are
@@ -71,13 +76,13 @@ impl Node {
 
     /// Returns a handle that publishes on a topic, with an id or as its [value](crate::values).
     pub fn publisher(&self, topic: Topic) -> Publisher<'_> {
-        Publisher { node: self, topic, id: None }
+        Publisher { node: self, topic, id: None, wants_receipt: false }
     }
 
     /// Tracks how many nodes receive a rumor of this instance, given the number that [`Node::publish`] returned.
     /// Returns `None` if the rumor is unknown or the node has stopped.
     ///
-    /// A node tracks up to 1000 rumors. Further calls wait until an earlier [`Spread`] is dropped.
+    /// A node tracks up to 16,384 rumors. Further calls wait until an earlier [`Spread`] is dropped.
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
@@ -112,6 +117,47 @@ impl Node {
     /// empty if all are confirmed. Returns `None` without gossip, or after the node has stopped.
     pub async fn unconfirmed_span(&self) -> Option<Range<u64>> {
         self.inspect(|core| core.gossip().map(Gossip::unconfirmed_span)).await
+    }
+
+    /// Returns the number of the first own rumor that still needs a receipt, or of the next one.
+    #[doc(hidden)]
+    pub fn kept_end(&self) -> u64 {
+        *self.shared().kept_end.borrow()
+    }
+
+    /// Waits until neighbors have this own rumor and all earlier ones. That takes one round trip if it was published
+    /// [with a receipt](Publisher::with_receipt). A node that is its whole network waits for nobody.
+    #[doc(hidden)]
+    pub async fn wait_kept(&self, sequence: u64) -> Result<(), PublishError> {
+        let mut kept_end = self.shared().kept_end.subscribe();
+        let mut stopped = self.shared().stopped.subscribe();
+
+        tokio::select! {
+            biased;
+            _ = kept_end.wait_for(|end| *end > sequence) => Ok(()),
+            _ = stopped.wait_for(|stopped| *stopped) => Err(PublishError::Stopped),
+        }
+    }
+
+    /// Like [`Node::wait_kept`] for delivered rumors of any origin, and requests the receipts itself. Returns the number
+    /// after the following rumors that a neighbor has, too.
+    #[doc(hidden)]
+    pub async fn request_keeper(
+        &self,
+        origin: InstanceId,
+        sequences: Range<u64>,
+    ) -> Result<u64, PublishError> {
+        let mut backoff = KEEPER_BACKOFF;
+        loop {
+            let request = |reply| Request::Keeper { origin, sequences: sequences.clone(), reply };
+            let end = self.ask(request).await.map_err(|Stopped| PublishError::Stopped)?;
+            if end >= sequences.end {
+                return Ok(end);
+            }
+
+            self.shared().sleep(backoff.pause()).await;
+            backoff.grow();
+        }
     }
 
     /// Returns a sequence number for each origin: this node has delivered or given up all rumors up
@@ -197,6 +243,7 @@ pub struct Publisher<'a> {
     pub(crate) node: &'a Node,
     topic: Topic,
     id: Option<MessageId>,
+    wants_receipt: bool,
 }
 
 impl Publisher<'_> {
@@ -205,6 +252,13 @@ impl Publisher<'_> {
     #[must_use]
     pub fn with_id(self, id: MessageId) -> Self {
         Self { id: Some(id), ..self }
+    }
+
+    /// Returns a handle that says whether a neighbor should confirm its rumors at once. See [`Node::wait_kept`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_receipt(self, wants_receipt: bool) -> Self {
+        Self { wants_receipt, ..self }
     }
 
     /// Queues a rumor, as [`Node::enqueue_rumor`] does.
@@ -243,7 +297,8 @@ impl Publisher<'_> {
         for (topic, payload) in Block::pack(&self.topic, &payloads, bytes_max) {
             let count = topic.messages();
             let (reply, answer) = oneshot::channel();
-            requests.push(Publish { topic, id, content: Publication::Plain { payload, reply } });
+            let content = Publication::Plain { payload, reply };
+            requests.push(Publish { topic, id, wants_receipt: self.wants_receipt, content });
             answers.push((answer, count));
             id = id.map(|id| id.after(count));
         }
@@ -261,7 +316,8 @@ impl Publisher<'_> {
     }
 
     pub(crate) async fn push(&self, content: Publication) -> Result<(), PublishError> {
-        self.push_all([Publish { topic: self.topic.clone(), id: self.id, content }]).await
+        let Self { id, wants_receipt, .. } = *self;
+        self.push_all([Publish { topic: self.topic.clone(), id, wants_receipt, content }]).await
     }
 
     async fn push_all(

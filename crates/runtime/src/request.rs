@@ -13,7 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_core::{
-    Name, NodeId, View, bootstrap, change,
+    InstanceId, Name, NodeId, View, bootstrap, change,
     gossip::{FOLLOWED_MAX, Topic},
     holders,
     holds::{self, HoldId},
@@ -24,6 +24,7 @@ use roundelay_core::{
     values,
 };
 use std::{
+    ops::Range,
     sync::Arc,
     task::{Poll, ready},
     time::Duration,
@@ -76,6 +77,9 @@ pub(crate) enum Request {
     Unfollow { sequence: u64 },
     /// Counts the rumors that no neighbor has confirmed, and requests confirmations.
     Unconfirmed(oneshot::Sender<usize>),
+    /// Returns the number after the rumors from the first of these on that a neighbor has. Unless that covers all of
+    /// them, it requests a receipt.
+    Keeper { origin: InstanceId, sequences: Range<u64>, reply: oneshot::Sender<u64> },
     /// Answers when all values are in the data directory, or with the reason why they are not.
     SaveValues(Reply<(), String>),
     /// A command about values that has no answer.
@@ -128,6 +132,7 @@ pub(crate) struct Submit {
 pub(crate) struct Publish {
     pub(crate) topic: Topic,
     pub(crate) id: Option<MessageId>,
+    pub(crate) wants_receipt: bool,
     pub(crate) content: Publication,
 }
 

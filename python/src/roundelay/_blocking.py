@@ -170,15 +170,35 @@ def publish(
 ) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent.
 
+    It returns once another agent has the message. If the agent is cut off, it raises `OutcomeUnknown` at the
+    timeout or after 30 seconds, and the message keeps spreading.
+
     Args:
         retain: Makes the message the value of its topic, which every machine keeps. `set` explains
             `local`, `if_version` and `if_absent`.
         id: Readers get only the first message with this id on the topic, for as long as it is stored.
         wait: Returns once this many nodes have the message, or "all" that are alive. Raises `TooFewNodes`
-            at the timeout.
+            at the timeout. 1 waits for nobody.
     """
     change = ChangeOptions(local, if_version, if_absent)
     return run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change))
+
+
+def publish_all(
+    topic: str,
+    payloads: Iterable[bytes | str],
+    *,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> None:
+    """Publishes many messages in their order, without a wait for another agent after each of them.
+
+    Args:
+        id: A repetition with the same messages publishes only the missing ones, for as long as they are
+            stored. Give one id at most 100,000 messages and 64 MiB.
+    """
+    run(_writes.publish_all(topic, payloads, WriteOptions(id, None, timeout, agent)))
 
 
 def get(

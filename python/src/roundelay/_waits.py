@@ -25,6 +25,11 @@ ALONE = (
     "`roundelay doctor` shows which agents are missing"
 )
 UNCONFIRMED = "the other agents have not yet received all data of this one; a link may be slow"
+CUT_OFF = (
+    "no other agent is connected; the message keeps spreading when one returns, and "
+    "`roundelay doctor` shows which agents are missing"
+)
+NO_RECEIPT = "no other agent has confirmed the message yet; it keeps spreading, and a link may be slow"
 SEARCHING = "the agent has just started, and is still looking for its group"
 BEHIND = "the agent is still fetching the messages that it has missed, or a link is slow"
 UNSAVED = "the agent is still catching up with its group, or its disk is slow"
@@ -52,6 +57,8 @@ class Awaited(Enum):
     MEMBERS = auto()
     #: Room in the agent for a published message.
     ROOM = auto()
+    #: Another agent that confirms a published message.
+    RECEIPT = auto()
     #: The values from before the start of the agent, and its disk.
     VALUE = auto()
     #: A number of nodes.
@@ -84,7 +91,9 @@ class Wait:
 
         match self.awaited:
             case Awaited.ROOM:
-                return (yield from self._lack_of_room(status))
+                return (yield from self._cause_of_publishing(status, ALONE, UNCONFIRMED))
+            case Awaited.RECEIPT:
+                return (yield from self._cause_of_publishing(status, CUT_OFF, NO_RECEIPT))
             case Awaited.VALUE:
                 return UNSAVED
             case Awaited.AUDIENCE:
@@ -105,16 +114,16 @@ class Wait:
         is_for_members = self.awaited in (Awaited.CURRENT, Awaited.MEMBERS)
         return _obstacle(status) or _no_answer(names) or (SLOW_MEMBER if is_for_members else None)
 
-    def _lack_of_room(self, status: _api.Proto) -> Steps[str]:
+    def _cause_of_publishing(self, status: _api.Proto, alone: str, slow: str) -> Steps[str]:
         if status.provisional:
             return SEARCHING
 
         # The agent lists itself.
         answer = yield from ask_once(self.address, "Members", LOCAL_TIMEOUT)
         if answer and sum(member.state == _UP for member in answer.members) <= 1:
-            return ALONE
+            return alone
         # An id can only be checked against the stored messages once the agent has fetched them.
-        return BEHIND if doubt_of(status, "values") is Doubt.BEHIND else UNCONFIRMED
+        return BEHIND if doubt_of(status, "values") is Doubt.BEHIND else slow
 
 
 def excess_audience(address: str, nodes: int, limit: float) -> Steps[str | None]:

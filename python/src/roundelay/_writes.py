@@ -4,10 +4,12 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import Hashable, Iterator, Mapping
+from bisect import bisect_right
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from itertools import accumulate
 from typing import Literal, TypeAlias
 
 from . import _advice, _api, _calls
@@ -29,6 +31,10 @@ Audience: TypeAlias = int | Literal["all"]
 
 #: Seconds for which messages share one status, so that each of them takes only one call.
 STATUS_AGE_MAX = 1.0
+
+#: The limits of one call of `publish_all`, unless its first message is larger.
+BATCH_MESSAGES = 32_768
+BATCH_BYTES = 8 << 20
 
 #: The last status of each agent, and the time at which it was requested.
 _statuses: dict[str, tuple[float, _api.Proto]] = {}
@@ -81,6 +87,14 @@ def publish(
     return _Change(fields, options, change).steps()
 
 
+def publish_all(topic: str, payloads: Iterable[bytes | str], options: WriteOptions) -> Steps[None]:
+    if isinstance(payloads, str | bytes | bytearray | memoryview):
+        raise TypeError("payloads must be several messages, such as a list; use publish() for one")
+
+    # The caller's own thread runs its iterator, and a bad payload is found before any message is sent.
+    return _Batches(topic, [encode(payload) for payload in payloads], options).all_steps()
+
+
 def set_value(
     topic: str, payload: bytes | str, options: WriteOptions, change: ChangeOptions
 ) -> Steps[Receipt]:
@@ -112,6 +126,7 @@ class _Write:
         payload = fields.get("payload")
         self._size = len(payload) if isinstance(payload, bytes) else 0
         self._audience = options.wait
+        self._count = 1
         self._is_named = options.id is not None
         self._id = {"series": options.id if self._is_named else secrets.token_hex(8), "number": 1}
         self._address = _api.address_of(options.agent)
@@ -125,6 +140,10 @@ class _Write:
         self._position = 0
 
     def steps(self) -> Steps[Receipt]:
+        answer = yield from self._answer()
+        return self._receipt(answer, is_first=self._retry.doubt is None)
+
+    def _answer(self) -> Steps[_api.Proto]:
         with Turn(self._address, self._kind(), self._deadline, self._size) as self._turn:
             if (yield from self._turn.wait()):
                 # The agent had to run when the call began. It may be restarting by now.
@@ -133,8 +152,7 @@ class _Write:
             # The agent has to run at the start, but may be about to restart.
             at_first = Failure.ANY if self._waits_at_first else Failure.REFUSED | Failure.UNKNOWN
             self._retry = Retry(Policy(at_first=at_first, later=Failure.ANY), self._deadline, self._wait())
-            answer = yield from self._retry.run(self._try)
-            return self._receipt(answer, is_first=self._retry.doubt is None)
+            return (yield from self._retry.run(self._try))
 
     def _kind(self) -> Hashable:
         """Tells apart the writes that wait for different machines."""
@@ -143,10 +161,12 @@ class _Write:
     def _wait(self) -> Wait:
         if self._audience is None:
             return Wait(self._address, self._awaited())
+        if self._audience == 1 and self._method == "Publish":
+            return Wait(self._address, Awaited.ROOM)
         return Wait(self._address, Awaited.AUDIENCE, 0 if self._audience == "all" else self._audience)
 
     def _awaited(self) -> Awaited:
-        return Awaited.MEMBERS if self._method == "Send" else Awaited.ROOM
+        return Awaited.MEMBERS if self._method == "Send" else Awaited.RECEIPT
 
     def _try(self) -> Steps[_api.Proto]:
         doubt = self._retry.doubt
@@ -168,7 +188,7 @@ class _Write:
 
         is_recognizable = self._method != "Send" or status.features.send_ids
         self._attempt = (
-            {"count": 1, "group": status.group, "after": status.position} if is_recognizable else None
+            {"count": self._count, "group": status.group, "after": status.position} if is_recognizable else None
         )
         self._position = status.position
 
@@ -203,6 +223,8 @@ class _Write:
 
     def _message(self, details: Fields) -> Fields:
         message = {**self._fields, "id": {**self._id, **details}}
+        if self._method != "Send":
+            message["is_patient"] = self._deadline.timeout is not None
         if self._audience is not None:
             left = self._deadline.left()
             message["audience"] = {
@@ -248,6 +270,47 @@ class _Write:
         return receipt
 
 
+class _Batches(_Write):
+    """Publishes many messages, with one call for each batch of them."""
+
+    def __init__(self, topic: str, payloads: list[bytes], options: WriteOptions) -> None:
+        super().__init__("PublishStream", {"topic": topic}, options)
+        self._payloads = payloads
+        self._published = 0
+        self._is_offered = False
+
+    def all_steps(self) -> Steps[None]:
+        while self._published < len(self._payloads):
+            self._begin_batch()
+            try:
+                yield from self._answer()
+            except Error as error:
+                if self._published:
+                    reason = f"the first {self._published} messages are published; {error}"
+                    raise OutcomeUnknown(reason) from error
+                raise
+
+            self._published += self._count
+            self._waits_at_first = True
+
+    def _begin_batch(self) -> None:
+        batch = self._payloads[self._published : self._published + BATCH_MESSAGES]
+        ends = list(accumulate(map(len, batch)))
+
+        self._count = max(bisect_right(ends, BATCH_BYTES), 1)
+        self._size = ends[self._count - 1]
+        self._fields = {**self._fields, "payloads": batch[: self._count]}
+        self._id["number"] = self._published + 1
+        self._attempt = None
+        self._is_offered = False
+
+    def _ask(self, details: Fields) -> Steps[_api.Proto]:
+        # An agent that stops can refuse the call after it has published the messages.
+        details = {**details, "is_sequential": True} | ({"is_new": False} if self._is_offered else {})
+        self._is_offered = True
+        return self._retry.ask(self._method, self._message(details), self._deadline.limit(), _explained_batch)
+
+
 class _Change(_Write):
     """Sets or removes a value. The caller's own thread or task creates this, because its locks count."""
 
@@ -287,6 +350,9 @@ def _explained(address: str) -> Iterator[None]:
             # The agent cannot tell whether an earlier attempt has taken effect.
             if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
                 raise Final(OutcomeUnknown(failed.details)) from None
+            # The agent has waited for another one as long as the call may.
+            if failed.code == Code.DEADLINE_EXCEEDED and failed.metadata.get("roundelay-outcome") == "unknown":
+                raise Final(OutcomeUnknown(failed.details)) from None
             # The lock was lost while the members were saving the change.
             if failed.code == Code.ABORTED and not (_api.is_refusal(failed) or _api.is_transient(failed)):
                 raise Final(OutcomeUnknown(failed.details)) from None
@@ -295,4 +361,16 @@ def _explained(address: str) -> Iterator[None]:
             # After `Refused`, a program may repeat its write, which would then be under no lock.
             if failed.code == Code.ABORTED and _api.is_refusal(failed):
                 raise LockLost(failed.details) from None
+            raise
+
+
+@contextmanager
+def _explained_batch(address: str) -> Iterator[None]:
+    with _explained(address):
+        try:
+            yield
+        except CallError as failed:
+            # These refuse one message, and the earlier ones of the call are published.
+            if failed.code in (Code.ALREADY_EXISTS, Code.RESOURCE_EXHAUSTED):
+                raise Final(OutcomeUnknown(failed.details)) from None
             raise

@@ -44,6 +44,7 @@ __all__ = [
     "members",
     "pause",
     "publish",
+    "publish_all",
     "release",
     "remove",
     "renew",
@@ -187,6 +188,18 @@ async def publish(
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
     change = ChangeOptions(local, if_version, if_absent)
     return await _run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change))
+
+
+async def publish_all(
+    topic: str,
+    payloads: Iterable[bytes | str],
+    *,
+    id: str | None = None,
+    timeout: float | None = None,
+    agent: _api.Address | None = None,
+) -> None:
+    """Publishes many messages in their order, without a wait for another agent after each of them."""
+    await _run(_writes.publish_all(topic, payloads, WriteOptions(id, None, timeout, agent)))
 
 
 async def get(

@@ -53,7 +53,8 @@ pub(crate) enum Excuse {
     IdsNotSaved,
     /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
-    /// A machine has failed before another one had its local value or published message.
+    /// A machine has failed before another one had its local value, or its message that has waited for nobody.
+    /// Or the agent that has confirmed a message has ended, too.
     OnlyCopyLost,
     /// An agent has stopped, and has warned that the others lack a local value or a published message.
     WarnedAtStop,

@@ -1,4 +1,4 @@
-//! More calls wait for the audience of their message than an agent can follow at once.
+//! More calls wait for the audience of their message than an agent asks about at once.
 
 use super::{expect_since, on_fleet};
 use crate::{
@@ -6,12 +6,13 @@ use crate::{
     secs, trace,
 };
 use futures_util::future::join_all;
-use roundelay::core::gossip::FOLLOWED_MAX;
 use roundelay_client::api::v1;
 use std::time::Duration;
 
 /// More nodes than the fleet has.
 const TOO_MANY: u64 = 4;
+/// More calls than fit into the table of questions.
+const BURST: usize = 1124;
 
 impl Fleet {
     /// Starts this many calls at once on the first machine. Each waits for a number of nodes, or for all with 0.
@@ -38,7 +39,7 @@ impl Fleet {
 fn burst_is_confirmed_without_a_pause() {
     on_fleet(Setup::of(3), |fleet| {
         let began = trace::now();
-        let burst = fleet.publish_for(0, secs(30), FOLLOWED_MAX + 100);
+        let burst = fleet.publish_for(0, secs(30), BURST);
 
         assert!(fleet.join(burst).iter().all(|reach| reach.enough && reach.heard == 3));
         expect_since(began, Duration::ZERO..=secs(2));
@@ -46,21 +47,16 @@ fn burst_is_confirmed_without_a_pause() {
 }
 
 #[test]
-fn call_waits_for_its_turn_until_its_deadline() {
+fn calls_that_are_never_confirmed_hold_up_no_others() {
     on_fleet(Setup::of(3), |fleet| {
-        let burst = fleet.publish_for(TOO_MANY, secs(6), FOLLOWED_MAX);
-        fleet.wait(secs(1));
+        let burst = fleet.publish_for(TOO_MANY, secs(8), BURST);
+        fleet.wait(secs(3));
 
         let began = trace::now();
-        let patient = fleet.publish_for(2, secs(30), 1);
-        let hasty = fleet.publish_for(0, secs(3), 1);
+        let other = fleet.publish_for(0, secs(3), 1);
+        assert_eq!(fleet.join(other)[0].heard, 3);
+        expect_since(began, Duration::ZERO..=secs(1));
 
-        let reach = fleet.join(hasty).remove(0);
-        expect_since(began, secs(3)..=secs(4));
-        assert_eq!((reach.enough, reach.heard, reach.lacking), (false, 1, 2));
-        assert_eq!(reach.missing, ["n1", "n2"]);
-
-        assert!(fleet.join(patient)[0].enough);
-        assert!(fleet.join(burst).iter().all(|reach| !reach.enough));
+        assert!(fleet.join(burst).iter().all(|reach| !reach.enough && reach.heard == 3));
     });
 }

@@ -82,7 +82,7 @@ fn stop_gives_up_a_transfer_that_takes_too_long() {
     on_fleet(observed(), |fleet| {
         fleet.wait(secs(3));
         fleet.throttle(1, 20_000);
-        fleet.call(1, async |client| client.publish("report", vec![7; 3 << 20]).await.unwrap());
+        fleet.publish_unconfirmed(1, "report", vec![7; 3 << 20]);
         expect_stop(fleet, &[1], secs(50)..=secs(60));
     });
 }

@@ -5,7 +5,6 @@ use crate::{
     fleet::{Fleet, Program, Setup, calls, connect},
     millis, secs,
 };
-use futures_util::{StreamExt as _, stream};
 use roundelay::host::simulated::Limits;
 use roundelay_client::api::v1;
 use std::{future::pending, num::NonZeroUsize};
@@ -106,28 +105,10 @@ fn refused_drain_is_no_loss_of_a_later_stop() {
         fleet.heal();
         fleet.lock(0, "healed");
 
-        let pipe = fleet.spawn(0, last_unconfirmed_lines());
-        fleet.wait(secs(1));
-        fleet.stop(&[0]);
-        assert_eq!(fleet.join(pipe), Some(0));
+        let leave = fleet.leave(0);
+        fleet.join(leave).unwrap();
         assert!(!fleet.has_printed(0, "was cancelled"));
     });
-}
-
-/// Publishes lines until the agent ends the call. Returns how many of them may be lost.
-async fn last_unconfirmed_lines() -> Option<u64> {
-    let lines = stream::repeat(()).then(async |()| {
-        tokio::time::sleep(millis(20)).await;
-        let payloads = vec!["line".into()];
-        v1::PublishBatch { payloads, reports_unconfirmed: true, ..<_>::default() }
-    });
-    let mut answers = calls().await.unwrap().publish_stream(lines).await.unwrap().into_inner();
-
-    let mut unconfirmed = None;
-    while let Ok(Some(answer)) = answers.message().await {
-        unconfirmed = answer.unconfirmed;
-    }
-    unconfirmed
 }
 
 #[test]

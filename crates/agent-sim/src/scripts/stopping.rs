@@ -16,7 +16,7 @@ fn without_records(machines: usize) -> Setup {
 
 impl Fleet {
     fn publish_report(&mut self, at: usize, bytes: usize) {
-        self.call(at, async move |client| client.publish("report", vec![7; bytes]).await.unwrap());
+        self.publish_unconfirmed(at, "report", vec![7; bytes]);
     }
 
     fn has_report(&mut self, at: usize) -> bool {
@@ -59,7 +59,7 @@ fn publish_before_a_stop_is_delivered() {
         fleet.freeze(0);
         let new = fleet.add_machine(false);
         fleet.start(new);
-        fleet.call(new, async |client| client.publish("news", "farewell").await.unwrap());
+        fleet.publish_unconfirmed(new, "news", "farewell".into());
         fleet.terminate(new);
         fleet.wait(millis(500));
 

@@ -198,7 +198,7 @@ fn value_outlasts_the_observer_that_has_set_it() {
         set(fleet, 0, "old");
         fleet.wait(secs(2));
         fleet.cut_off(&[OBSERVER]);
-        fleet.call(OBSERVER, async |client| client.publish("news", "stalled").await.unwrap());
+        fleet.publish_unconfirmed(OBSERVER, "news", "stalled".into());
         fleet.wait(millis(1600));
 
         fleet.heal();

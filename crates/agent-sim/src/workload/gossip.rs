@@ -7,7 +7,7 @@ use crate::{
     secs, trace,
 };
 use futures_util::stream;
-use roundelay_client::{Error, Event, api::v1};
+use roundelay_client::{Audience, Error, Event, api::v1};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
@@ -56,6 +56,8 @@ struct Write {
     answer: Answer,
     /// Whether it is a value that a majority has to save before the answer.
     needs_majority: bool,
+    /// Whether it is a message that another agent has to have before the answer.
+    needs_receipt: bool,
     /// The machines whose clients have read it, each with the last time.
     readers: BTreeMap<String, Duration>,
     /// The machines whose subscribers have got each copy, with the last time.
@@ -77,6 +79,7 @@ impl Gossip {
             began: trace::now(),
             answer: Answer::Unknown,
             needs_majority: false,
+            needs_receipt: self.kind == Kind::Message && self.judge.has_several_members(),
             readers: BTreeMap::new(),
             copies: BTreeMap::new(),
             is_missed: false,
@@ -96,6 +99,11 @@ impl Gossip {
 
         let client = user.limited(&self.judge).local_if(!needs_majority);
         let written = match self.kind {
+            Kind::Message if user.dice.one_in(3) => {
+                self.writes.borrow_mut()[index].needs_receipt = false;
+                let nobody = Audience::Nodes(1);
+                client.call(|it| it.publish(&topic, index.to_string()).wait(nobody)).await
+            }
             Kind::Message => client.call(|it| it.publish(&topic, index.to_string())).await,
             Kind::Value => client.call(|it| it.set(&topic, index.to_string())).await,
         };
@@ -309,7 +317,7 @@ impl Gossip {
             .readers
             .iter()
             .any(|(machine, time)| !self.has_since(*time, machine, &reader_forgets));
-        if is_kept || !origin_has(forgets) {
+        if is_kept || !origin_has(forgets) || self.has_keeper(write) {
             return None;
         }
 
@@ -327,6 +335,14 @@ impl Gossip {
         } else {
             self.judge.if_disks_lost(write.began)
         }
+    }
+
+    /// Whether the agent that has confirmed a message still runs, whichever that is.
+    fn has_keeper(&self, write: &Write) -> bool {
+        let entries = self.judge.since(write.began.saturating_sub(CLIENT_DELAY));
+        let mut ends = entries.iter().filter(|it| matches!(it.fact, Fact::Stopped | Fact::Crashed));
+
+        write.needs_receipt && ends.all(|it| it.machine == write.origin)
     }
 
     /// Whether the origin of a write has crashed, or another agent since the origin has begun to stop.

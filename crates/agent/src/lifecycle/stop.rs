@@ -159,9 +159,6 @@ impl<'a> Stop<'a> {
             .await;
         }
         data.continue_until_exit();
-
-        let calls = &self.state.calls;
-        calls.messages.note_flushed(calls.drain.has_loss()).await;
     }
 
     /// Leaves the view, or keeps it with the other members that stop (R11). The node saves its state, and ends.

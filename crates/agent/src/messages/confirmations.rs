@@ -1,100 +1,166 @@
-//! Tells a publisher how many of its answered messages would be lost with this agent.
+//! Lets a call that publishes wait until another agent has its messages.
 
-use super::{Messages, repetition::Accepted};
-use std::{collections::VecDeque, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep_until};
+use super::{Messages, before, publish_error, unconfirmed_reach};
+use roundelay::{InstanceId, PublishError};
+use roundelay_client::api::{UNKNOWN, refused, v1, with_outcome};
+use std::{mem::replace, ops::Range, time::Duration};
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
 
-/// The interval between looks at the confirmations. They arrive with the regular comparisons, so a call adds no traffic.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Further answers count as a part of the last batch.
-const BATCHES_MAX: usize = 1024;
+/// A call without a time limit fails when no other agent has confirmed any message for this time.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The interval between the checks of a call that waits.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The answers of one call, from the first message that no other node has confirmed.
-pub(super) struct Unconfirmed {
-    messages: Arc<Messages>,
-    batches: VecDeque<Batch>,
-    count: u64,
-    next_check: Instant,
+const UNCONFIRMED: &str = "no other agent has confirmed the message within 30 s; it keeps spreading, but is lost if this \
+                           agent ends first. `roundelay doctor` shows which agents are missing";
+const NO_ROOM: &str = "the message is not published, because this agent keeps only 64 MiB of messages that no other \
+                       agent has, and none has taken any for 30 s; `roundelay doctor` shows which agents are missing";
+
+/// Says how long a call waits for the receipt of another agent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Confirmation {
+    /// It needs no receipt.
+    None,
+    /// It gives up after [`PATIENCE`].
+    Usual,
+    /// The caller has a time limit of its own.
+    Patient,
 }
 
-struct Batch {
-    count: u64,
-    /// The batch is safe once all own rumors below this number are confirmed.
-    end: u64,
-}
-
-impl Unconfirmed {
-    pub(super) fn new(messages: Arc<Messages>) -> Self {
-        Self { messages, batches: VecDeque::new(), count: 0, next_check: Instant::now() }
-    }
-
-    pub(super) fn count(&self) -> u64 {
-        self.count
-    }
-
-    /// Notes the next answers of the call.
-    pub(super) async fn add(&mut self, answers: &[Accepted]) {
-        let new = answers.iter().filter(|it| !it.is_repetition);
-        let mut end = new.map(|it| it.number + 1).max().unwrap_or_default();
-
-        // The first copy may be any rumor of this node, or one of another node, with a number from there.
-        if answers.iter().any(|it| it.is_repetition) {
-            end = self.messages.node.unconfirmed_span().await.map_or(u64::MAX, |span| span.end);
+impl Confirmation {
+    pub(super) fn new(is_needed: bool, is_patient: bool) -> Self {
+        match (is_needed, is_patient) {
+            (false, _) => Self::None,
+            (true, false) => Self::Usual,
+            (true, true) => Self::Patient,
         }
-
-        let count = answers.len() as u64;
-        self.count += count;
-
-        let is_full = self.batches.len() == BATCHES_MAX;
-        match self.batches.back_mut().filter(|_| is_full) {
-            Some(last) => *last = Batch { count: last.count + count, end: last.end.max(end) },
-            None => self.batches.push_back(Batch { count, end }),
-        }
-    }
-
-    /// Waits until it is time for [`Self::check`].
-    pub(super) async fn check_due(&self) {
-        sleep_until(self.next_check).await;
-    }
-
-    /// Drops the batches that are confirmed. Returns whether there were any.
-    pub(super) async fn check(&mut self) -> bool {
-        let span = self.messages.node.unconfirmed_span().await;
-        self.next_check = Instant::now() + CHECK_INTERVAL;
-        self.drop_below(span.unwrap_or_default().start)
-    }
-
-    /// The last check. If the agent is stopping, this waits until it has passed on what it could.
-    pub(super) async fn check_at_end(&mut self) {
-        if !self.messages.closing.is_requested() {
-            self.check().await;
-            return;
-        }
-
-        let mut flushed = self.messages.flushed.subscribe();
-        let safe_end = *flushed.wait_for(Option::is_some).await.expect("`self` holds the sender");
-        self.drop_below(safe_end.unwrap_or_default());
-    }
-
-    fn drop_below(&mut self, safe_end: u64) -> bool {
-        let before = self.count;
-        while let Some(batch) = self.batches.pop_front_if(|batch| batch.end <= safe_end) {
-            self.count -= batch.count;
-        }
-        self.count < before
     }
 }
 
 impl Messages {
-    /// Notes that the stopping agent no longer waits for confirmations. Its node must still run.
-    pub(crate) async fn note_flushed(&self, has_loss: bool) {
-        // An agent that is its whole group has nobody to pass messages to, so its stop takes them from nobody.
-        let is_whole_group = self.node.view().is_some_and(|view| view.len() == 1)
-            && self.node.members().await.len() == 1
-            && !self.group.is_given_up();
-
-        // After a loss, the confirmations may be those of agents that have stopped, too.
-        let span = self.node.unconfirmed_span().await.filter(|_| !has_loss).unwrap_or_default();
-        self.flushed.send_replace(Some(if is_whole_group { u64::MAX } else { span.start }));
+    /// Waits while the node has no room for further messages.
+    pub(super) async fn wait_for_room<T>(
+        &self,
+        confirmation: Confirmation,
+        queued: impl Future<Output = Result<T, PublishError>>,
+    ) -> Result<T, Status> {
+        let queued = self.unless_cut_off(confirmation, queued).await;
+        queued.ok_or_else(|| refused(Code::ResourceExhausted, NO_ROOM))?.map_err(publish_error)
     }
+
+    /// Waits for the sequence numbers of new messages, and until another agent has all of them.
+    pub(super) async fn confirm_new(
+        &self,
+        confirmation: Confirmation,
+        published: impl Future<Output = Vec<Result<u64, PublishError>>>,
+    ) -> Result<Vec<Result<u64, PublishError>>, Status> {
+        let confirmed = async {
+            let results = published.await;
+            let last = results.iter().rev().find_map(|result| result.ok());
+            if let Some(last) = last.filter(|_| confirmation != Confirmation::None) {
+                self.node.wait_kept(last).await?;
+            }
+            Ok(results)
+        };
+
+        let confirmed = self.unless_cut_off(confirmation, confirmed).await;
+        confirmed.ok_or_else(unconfirmed)?.map_err(publish_error)
+    }
+
+    /// Waits until another agent has a stored message of any agent. Returns the number after the following ones that
+    /// it has, too.
+    pub(super) async fn confirm_stored(
+        &self,
+        confirmation: Confirmation,
+        origin: InstanceId,
+        sequences: Range<u64>,
+    ) -> Result<u64, Status> {
+        let kept = self.unless_cut_off(confirmation, self.node.request_keeper(origin, sequences));
+        kept.await.ok_or_else(unconfirmed)?.map_err(publish_error)
+    }
+
+    /// Waits until an audience has a new message.
+    ///
+    /// An agent that is cut off takes all others for dead, so it would be the whole audience of "all". Such a message
+    /// needs a receipt, like one without an audience.
+    pub(super) async fn confirm_for_audience(
+        &self,
+        sequence: u64,
+        audience: v1::Audience,
+    ) -> Result<v1::Reach, Status> {
+        if audience.nodes == 1 {
+            return self.own_reach().await;
+        }
+
+        let within = audience.within_ms.map(Duration::from_millis);
+        let until = within.and_then(|within| Instant::now().checked_add(within));
+        let reach = self.wait_delivered(sequence, audience).await?;
+        if !reach.enough || reach.heard > 1 {
+            return Ok(reach);
+        }
+
+        let confirmation = Confirmation::new(true, within.is_some());
+        let own = self.node.instance().await.ok_or_else(stopped)?;
+        let kept = self.confirm_stored(confirmation, own, sequence..sequence + 1);
+        if before(until, kept).await.transpose()?.is_none() {
+            return Ok(v1::Reach { enough: false, ..reach });
+        }
+
+        let left = until.map(|until| (until - Instant::now()).as_millis() as u64);
+        self.wait_delivered(sequence, v1::Audience { within_ms: left, ..audience }).await
+    }
+
+    /// Returns the reach of a message that has waited for nobody.
+    async fn own_reach(&self) -> Result<v1::Reach, Status> {
+        let gossip = self.node.brief_status().await.gossip.ok_or_else(stopped)?;
+        let reach = unconfirmed_reach(&gossip, |id| self.node.name_of(id));
+
+        let lacking = reach.lacking as u64;
+        Ok(v1::Reach { enough: true, heard: 1, lacking, missing: reach.missing })
+    }
+
+    /// Runs work that depends on other agents. Returns `None` if the call gives up first.
+    async fn unless_cut_off<T>(
+        &self,
+        confirmation: Confirmation,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            () = self.lose_patience(), if confirmation == Confirmation::Usual => None,
+        }
+    }
+
+    /// Returns when no message has been confirmed for the time of the patience, and no link has a queue. On a slow link,
+    /// the request for a receipt waits behind the messages, and a link stays up only while it advances.
+    async fn lose_patience(&self) {
+        let mut kept_end = self.node.kept_end();
+        let mut end = Instant::now() + PATIENCE;
+
+        while Instant::now() < end {
+            sleep(CHECK_INTERVAL).await;
+
+            let now = Instant::now();
+            let soon = now + 3 * CHECK_INTERVAL;
+            if replace(&mut kept_end, self.node.kept_end()) < kept_end {
+                end = now + PATIENCE;
+            } else if end < soon && self.has_queued_data().await {
+                end = soon;
+            }
+        }
+    }
+
+    async fn has_queued_data(&self) -> bool {
+        self.node.links().await.iter().any(|link| link.waiting_bytes > 0)
+    }
+}
+
+fn unconfirmed() -> Status {
+    with_outcome(Code::DeadlineExceeded, UNCONFIRMED, UNKNOWN)
+}
+
+fn stopped() -> Status {
+    publish_error(PublishError::Stopped)
 }

@@ -139,7 +139,7 @@ impl Messages {
         holder: Option<Holder>,
         began_ms: u64,
     ) -> Result<v1::PublishResponse, Status> {
-        let v1::PublishRequest { topic, payload, audience, id } = request;
+        let v1::PublishRequest { topic, payload, audience, id, .. } = request;
         let topic = to_topic(&topic)?;
         let now_ms = wall_ms();
         if payload.len() > VALUE_BYTES_MAX {

@@ -3,6 +3,7 @@
 use super::{
     Messages,
     batch::Next,
+    confirmations::Confirmation,
     publish_error,
     repetition::{Accepted, Answers, ExpiryCheck, advance, other_content, to_id, undecidable},
     rumor_log::{Entry, Retention},
@@ -11,7 +12,7 @@ use super::{
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::Either};
 use roundelay::{
-    MessageId, Topic,
+    InstanceId, MessageId, Topic,
     core::gossip::Stamp,
     values::{RetainError, Value},
 };
@@ -20,6 +21,7 @@ use roundelay_client::api::{UNKNOWN, invalid, refused, v1, with_outcome};
 use std::{
     collections::VecDeque,
     future::ready,
+    ops::Range,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -35,6 +37,9 @@ pub(super) struct Publisher {
     /// The id of the next message.
     id: Option<v1::MessageId>,
     expiry: ExpiryCheck,
+    confirmation: Confirmation,
+    /// The first copies that another agent is known to have, so that a repeated pipe does not ask for each line.
+    kept: Option<(InstanceId, Range<u64>)>,
 }
 
 impl Publisher {
@@ -62,7 +67,18 @@ impl Publisher {
         }
 
         let expiry = ExpiryCheck::new(id.as_ref());
-        Ok(Self { messages: Arc::clone(messages), retention, id, expiry })
+        let messages = Arc::clone(messages);
+        Ok(Self { messages, retention, id, expiry, confirmation: Confirmation::None, kept: None })
+    }
+
+    /// Opens the publisher of a stream, as its first batch says.
+    pub(super) async fn for_stream(
+        messages: &Arc<Messages>,
+        first: &v1::PublishBatch,
+    ) -> Result<Self, Status> {
+        let confirmation = Confirmation::new(!first.waits_for_nobody, first.is_patient);
+        let publisher = Self::open(messages, first.id.clone(), Retention::None).await?;
+        Ok(Self { confirmation, ..publisher })
     }
 
     /// The id of the next message, if that is on this topic.
@@ -70,32 +86,71 @@ impl Publisher {
         self.id.as_ref().map(|id| to_id(id, topic.as_str())).transpose()
     }
 
-    /// Hands the first messages to the node, unless they are repetitions. Returns their number, and a future that waits
-    /// for their answers.
+    /// Hands the first messages to the node, unless they are repetitions. Returns a future that waits for their answers.
     pub(super) async fn enqueue(
         &mut self,
         topic: &Topic,
         unsent: &mut VecDeque<Bytes>,
-    ) -> Result<(usize, impl Future<Output = Answers> + use<>), Status> {
+    ) -> Result<impl Future<Output = Answers> + use<>, Status> {
         let id = self.next_id(topic)?;
         let next = Next::of(unsent, id, |id, payload| self.earlier_sequence(id, payload))?;
         let payloads = unsent.drain(..next.len()).collect();
         advance(&mut self.id, next.len() as u64);
 
         let results = if let Next::Repeated(sequence) = next {
+            self.confirm_first_copy(id).await?;
             Either::Left(ready(vec![Ok(sequence)]))
         } else {
             self.check_expiry(id)?;
-            let queued = self.messages.enqueue_rumors(topic.clone(), payloads, id).await;
-            Either::Right(queued.map_err(publish_error)?)
+            Either::Right(self.enqueue_new(topic.clone(), payloads, id).await?)
         };
 
         let is_repetition = matches!(next, Next::Repeated(_));
         let keeps_value = self.messages.rumors.has_value(topic);
-        let answer = move |result: Result<u64, _>| {
-            Ok(Accepted { number: result.map_err(publish_error)?, is_repetition, keeps_value })
+        let answer = move |result: Result<u64, Status>| {
+            result.map(|number| Accepted { number, is_repetition, keeps_value })
         };
-        Ok((next.len(), results.map(move |results| results.into_iter().map(answer).collect())))
+        Ok(results.map(move |results| results.into_iter().map(answer).collect()))
+    }
+
+    /// Hands messages to the node. The returned future waits for their sequence numbers, and for their receipt.
+    async fn enqueue_new(
+        &self,
+        topic: Topic,
+        payloads: Vec<Bytes>,
+        id: Option<MessageId>,
+    ) -> Result<impl Future<Output = Vec<Result<u64, Status>>> + use<>, Status> {
+        let confirmation = self.confirmation;
+        let messages = Arc::clone(&self.messages);
+
+        let queued =
+            messages.enqueue_rumors(topic, payloads, id, confirmation != Confirmation::None);
+        let published = messages.wait_for_room(confirmation, queued).await?;
+
+        Ok(async move {
+            match messages.confirm_new(confirmation, published).await {
+                Ok(results) => results.into_iter().map(|it| it.map_err(publish_error)).collect(),
+                Err(error) => vec![Err(error)],
+            }
+        })
+    }
+
+    /// Waits until another agent has the first message with this id. Its own call may have failed for that very reason.
+    async fn confirm_first_copy(&mut self, id: Option<MessageId>) -> Result<(), Status> {
+        let id = id.filter(|_| self.confirmation != Confirmation::None);
+        let place_of = |first: Entry<'_>| (first.instance(), first.sequences());
+        let place = id.and_then(|id| self.messages.rumors.find(id, place_of));
+        let Some((origin, sequences)) = place else { return Ok(()) };
+
+        let is_kept = self.kept.as_ref().is_some_and(|(known, kept)| {
+            *known == origin && kept.start <= sequences.start && sequences.end <= kept.end
+        });
+        if !is_kept {
+            let first = sequences.start;
+            let end = self.messages.confirm_stored(self.confirmation, origin, sequences).await?;
+            self.kept = Some((origin, first..end));
+        }
+        Ok(())
     }
 
     pub(super) fn check_expiry(&mut self, id: Option<MessageId>) -> Result<(), Status> {
@@ -154,7 +209,7 @@ impl Publisher {
 }
 
 impl Messages {
-    /// Publishes one message that is no value, and waits for its audience.
+    /// Publishes one message that is no value, and waits for its audience, or else for one other agent.
     pub(crate) async fn publish_plain(
         self: &Arc<Self>,
         request: v1::PublishRequest,
@@ -169,11 +224,14 @@ impl Messages {
         retention: Retention,
         deadline: Option<Duration>,
     ) -> Result<v1::PublishResponse, Status> {
-        let v1::PublishRequest { topic, payload, audience, id } = request;
+        let v1::PublishRequest { topic, payload, audience, id, is_patient } = request;
         let topic = to_topic(&topic)?;
         self.admit(Need::Publish).await?;
 
         let mut publisher = Publisher::open(self, id, retention).await?;
+        let is_value = retention != Retention::None;
+        publisher.confirmation = Confirmation::new(!is_value && audience.is_none(), is_patient);
+
         let id = publisher.next_id(&topic)?;
         let mut earlier = publisher.earlier_sequence(id, &payload)?;
         if earlier.is_none() && publisher.has_retained(&topic, &payload).await {
@@ -185,28 +243,32 @@ impl Messages {
 
         // Only an own message can be tracked, so an audience needs a second copy, which readers skip. But a value that
         // was replaced must not come back.
-        let is_value = retention != Retention::None;
         let is_replaced =
             is_value && earlier.is_some() && !publisher.is_current(&topic, &payload).await;
         let audience = audience.filter(|_| !is_replaced);
+        let is_tracked = audience.is_some_and(|it| it.nodes != 1);
         let keeps_value = !is_value && self.rumors.has_value(&topic);
         let had_no_value = earlier.is_none() && publisher.removes_nothing(&topic).await;
 
-        let sequence = match earlier.filter(|_| audience.is_none()) {
+        let sequence = match earlier.filter(|_| !is_tracked) {
             Some(sequence) if is_value => {
                 self.node.save_values().await.map_err(retain_error)?;
                 sequence
             }
-            Some(sequence) => sequence,
-            None if is_value => self.change_value(topic, payload, id, retention, deadline).await?,
-            None => {
-                let receipt = self.enqueue_rumors(topic, vec![payload], id).await;
-                receipt.map_err(publish_error)?.await[0].map_err(publish_error)?
+            Some(sequence) => {
+                drop(payload);
+                publisher.confirm_first_copy(id).await?;
+                sequence
             }
+            None if is_value => self.change_value(topic, payload, id, retention, deadline).await?,
+            None => publisher.enqueue_new(topic, vec![payload], id).await?.await.remove(0)?,
         };
 
         let reach = match audience {
-            Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
+            Some(audience) if is_value && is_tracked => {
+                Some(self.wait_delivered(sequence, audience).await?)
+            }
+            Some(audience) => Some(self.confirm_for_audience(sequence, audience).await?),
             None => None,
         };
         let is_repetition = earlier.is_some();

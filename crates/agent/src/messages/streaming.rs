@@ -4,69 +4,51 @@
 use super::{
     Messages,
     batch::{self, WINDOW},
-    confirmations::Unconfirmed,
     publishing::Publisher,
     repetition::{Accepted, Answers},
-    rumor_log::Retention,
     sending::Pipe,
     to_topic,
 };
-use futures_util::{
-    Stream, StreamExt as _, TryStreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{refused, v1};
-use std::{
-    collections::VecDeque,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::VecDeque, sync::Arc};
 use tonic::{Status, Streaming};
-
-/// The answers to a call that publishes.
-struct Published {
-    answers: BoxStream<'static, Result<Vec<Accepted>, Status>>,
-    /// Whether the first batch has asked for the number of unconfirmed messages.
-    has_reports: Arc<OnceLock<bool>>,
-    unconfirmed: Unconfirmed,
-    /// The error that follows the last report.
-    error: Option<Status>,
-}
 
 /// Publishes the messages of a call. Returns their sequence numbers.
 pub(crate) fn publish(
     messages: Arc<Messages>,
     mut batches: Streaming<v1::PublishBatch>,
 ) -> impl Stream<Item = Result<v1::PublishedBatch, Status>> {
-    let unconfirmed = Unconfirmed::new(Arc::clone(&messages));
-    let has_reports = Arc::new(OnceLock::new());
-    let wants_reports = Arc::clone(&has_reports);
-
     let receipts = start(|receipts| async move {
         let mut opened = None;
         while let Some(batch) =
             messages.unless_closed(batches.message()).await?.map_err(unreadable)?
         {
-            wants_reports.get_or_init(|| batch.reports_unconfirmed);
             messages.admit(Need::Publish).await?;
             let topic = to_topic(&batch.topic)?;
             let publisher = match &mut opened {
                 Some(publisher) => publisher,
-                None => opened.insert(Publisher::open(&messages, batch.id, Retention::None).await?),
+                None => opened.insert(Publisher::for_stream(&messages, &batch).await?),
             };
 
             let mut unsent = VecDeque::from(batch.payloads);
             while !unsent.is_empty() {
-                let (count, receipt) = publisher.enqueue(&topic, &mut unsent).await?;
-                receipts.reserve(count).await.add(Ok(receipt));
+                // A whole batch counts as one message: the node has its payloads, and the pipe must not wait for receipts.
+                let receipt = publisher.enqueue(&topic, &mut unsent).await?;
+                receipts.reserve(1).await.add(Ok(receipt));
             }
         }
         Ok(())
     });
 
-    let answers = in_batches(receipts.and_then(|receipt| async { Ok(receipt.await) })).boxed();
-    let published = Published { answers, has_reports, unconfirmed, error: None };
-    stream::unfold(published, |mut published| async { Some((published.next().await?, published)) })
+    in_batches(receipts.and_then(|receipt| async { Ok(receipt.await) })).map_ok(|batch| {
+        v1::PublishedBatch {
+            sequences: numbers(&batch),
+            repetitions: repetitions(&batch),
+            keeps_value: batch.iter().any(|it| it.keeps_value),
+        }
+    })
 }
 
 /// Sends the messages of a call. Returns their positions.
@@ -84,55 +66,6 @@ pub(crate) fn send(
     in_batches(start(|positions| async move { pipe.run(&positions).await })).map_ok(|batch| {
         v1::SentBatch { positions: numbers(&batch), repetitions: repetitions(&batch) }
     })
-}
-
-impl Published {
-    /// Waits for the next answers, or until fewer messages are unconfirmed.
-    async fn next(&mut self) -> Option<Result<v1::PublishedBatch, Status>> {
-        if let Some(error) = self.error.take() {
-            return Some(Err(error));
-        }
-
-        let next = loop {
-            tokio::select! {
-                biased;
-                () = self.unconfirmed.check_due(), if self.unconfirmed.count() > 0 => {
-                    if self.unconfirmed.check().await {
-                        return Some(Ok(self.batch(&[])));
-                    }
-                }
-                next = self.answers.next() => break next?,
-            }
-        };
-
-        Some(match next {
-            Ok(answers) => {
-                if self.has_reports() {
-                    self.unconfirmed.add(&answers).await;
-                }
-                Ok(self.batch(&answers))
-            }
-            Err(error) if self.unconfirmed.count() > 0 => {
-                self.unconfirmed.check_at_end().await;
-                self.error = Some(error);
-                Ok(self.batch(&[]))
-            }
-            Err(error) => Err(error),
-        })
-    }
-
-    fn has_reports(&self) -> bool {
-        self.has_reports.get() == Some(&true)
-    }
-
-    fn batch(&self, answers: &[Accepted]) -> v1::PublishedBatch {
-        v1::PublishedBatch {
-            sequences: numbers(answers),
-            repetitions: repetitions(answers),
-            keeps_value: answers.iter().any(|it| it.keeps_value),
-            unconfirmed: self.has_reports().then(|| self.unconfirmed.count()),
-        }
-    }
 }
 
 fn numbers(batch: &[Accepted]) -> Vec<u64> {

@@ -172,6 +172,9 @@ Examples:
 Topics need no setup: `roundelay subscribe TOPIC` on any machine receives the messages. They arrive \
 once at each connected agent, in no particular order; use `roundelay send` if the order matters.
 
+The command ends once another agent has the message, so that it survives the crash of any one agent. If this \
+agent is cut off, it fails at --timeout or after 30 s, and the message keeps spreading. `--wait 1` waits for nobody.
+
 With --wait, the command prints how many agents have the message. Exit code 4 means that some did not \
 confirm it within --timeout; the message keeps spreading.")]
 pub(crate) struct Publish {

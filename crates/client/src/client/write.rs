@@ -8,6 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::time::Duration;
 
 /// The nodes that have to receive a message before its call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +58,17 @@ pub struct PublishBuilder {
     audience: Option<u64>,
 }
 
+/// The options of [`Client::publish_all`].
+#[derive(Debug)]
+#[must_use = "the call starts when it is awaited"]
+#[non_exhaustive]
+pub struct PublishAllBuilder {
+    client: Client,
+    topic: String,
+    payloads: Vec<Bytes>,
+    id: Option<String>,
+}
+
 /// The options of [`Client::send`].
 #[derive(Debug)]
 #[must_use = "the call starts when it is awaited"]
@@ -85,6 +97,8 @@ impl PublishBuilder {
     }
 
     /// Waits until these nodes have the message. After the time limit, the outcome is unknown: the message keeps spreading.
+    ///
+    /// By default, [`Client::publish`] waits for one other agent. With `Audience::Nodes(1)`, it waits for nobody.
     pub fn wait(mut self, audience: Audience) -> Self {
         self.audience = Some(match audience {
             Audience::All => 0,
@@ -147,6 +161,45 @@ impl IntoFuture for PublishBuilder {
     }
 }
 
+impl PublishAllBuilder {
+    pub(super) fn new(client: Client, topic: &str, payloads: Vec<Bytes>) -> Self {
+        Self { client, topic: topic.into(), payloads, id: None }
+    }
+
+    /// Makes the call safe to repeat with the same messages, as long as they are stored. A repetition publishes only the
+    /// missing ones. Give one id at most 100,000 messages and 64 MiB.
+    pub fn id(mut self, id: &str) -> Self {
+        self.id = Some(id.into());
+        self
+    }
+
+    async fn publish(self) -> Result<(), Error> {
+        let Self { client, payloads, id, .. } = self;
+        let topic = topic(&self.topic).map_err(Error::invalid)?;
+        let channel = Channel::Topic {
+            topic,
+            retention: Retention::None,
+            mode: Mode::Confirmed,
+            audience: None,
+        };
+        let largest = payloads.iter().map(Bytes::len).max().unwrap_or_default();
+
+        let call = Call::new(&client, channel, id.as_deref(), largest)?;
+        let link = client.link();
+        let sending = async { call.writer.send_all(&mut link.await?, &call.wait, payloads).await };
+        call.run(Box::pin(sending)).await
+    }
+}
+
+impl IntoFuture for PublishAllBuilder {
+    type Output = Result<(), Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.publish())
+    }
+}
+
 impl SendBuilder {
     pub(super) fn new(client: Client, payload: Bytes) -> Self {
         Self { client, payload, id: None }
@@ -160,25 +213,11 @@ impl SendBuilder {
 
     async fn write(self, channel: Channel) -> Result<Receipt, Error> {
         let Self { client, payload, id } = self;
-        let id = id.as_deref().map(series_name).transpose().map_err(Error::invalid)?;
-        if payload.len() > channel.bytes_max() {
-            let mib = channel.bytes_max() >> 20;
-            return Err(Error::invalid(format!("this kind of message can have at most {mib} MiB")));
-        }
+        let call = Call::new(&client, channel, id.as_deref(), payload.len())?;
 
-        let limit = channel.limit(client.timeout);
-        let wait = Wait::new(client.calls.clone(), channel.awaited());
-        let writer = Writer::under(client.guards.under_lock(), channel, id);
         let link = client.link();
-        let sending = async { writer.send_one(&mut link.await?, &wait, payload).await };
-        let sent = wait.within(limit, Box::pin(sending)).await;
-
-        match sent.map_err(|error| writer.explain(error)) {
-            Err(error) if writer.may_have_sent() => {
-                Err(Error::of(error).with_kind(ErrorKind::UnknownOutcome))
-            }
-            sent => sent.map_err(Error::of),
-        }
+        let sending = async { call.writer.send_one(&mut link.await?, &call.wait, payload).await };
+        call.run(Box::pin(sending)).await
     }
 }
 
@@ -191,5 +230,45 @@ impl IntoFuture for SendBuilder {
             let receipt = self.write(Channel::Order).await?;
             Ok(Sent { position: receipt.number, repeated: receipt.is_repetition })
         })
+    }
+}
+
+/// A call that writes.
+struct Call {
+    writer: Writer,
+    wait: Wait,
+    limit: Option<Duration>,
+}
+
+impl Call {
+    /// Checks the id, and the size of the largest message.
+    fn new(
+        client: &Client,
+        channel: Channel,
+        id: Option<&str>,
+        bytes: usize,
+    ) -> Result<Self, Error> {
+        let id = id.map(series_name).transpose().map_err(Error::invalid)?;
+        if bytes > channel.bytes_max() {
+            let mib = channel.bytes_max() >> 20;
+            return Err(Error::invalid(format!("this kind of message can have at most {mib} MiB")));
+        }
+
+        Ok(Self {
+            limit: channel.limit(client.timeout),
+            wait: Wait::new(client.calls.clone(), channel.awaited()),
+            writer: Writer::under(client.guards.under_lock(), channel, id),
+        })
+    }
+
+    async fn run<T>(&self, sending: BoxFuture<'_, anyhow::Result<T>>) -> Result<T, Error> {
+        let sent = self.wait.within(self.limit, sending).await;
+
+        match sent.map_err(|error| self.writer.explain(error)) {
+            Err(error) if self.writer.may_have_sent() || self.writer.has_answers() => {
+                Err(Error::of(error).with_kind(ErrorKind::UnknownOutcome))
+            }
+            sent => sent.map_err(Error::of),
+        }
     }
 }

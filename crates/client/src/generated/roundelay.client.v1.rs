@@ -1226,11 +1226,15 @@ pub struct PublishRequest {
     /// number is not limited.
     #[prost(string, tag = "2")]
     pub topic: ::prost::alloc::string::String,
-    /// Wait until these nodes have received the message. Not set: answer immediately.
+    /// Wait until these nodes have received the message. 1 node: wait for nobody. Not set: Publish waits for one other
+    /// agent, and Retain for no further one.
     #[prost(message, optional, tag = "3")]
     pub audience: ::core::option::Option<Audience>,
     #[prost(message, optional, tag = "4")]
     pub id: ::core::option::Option<MessageId>,
+    /// Without an audience: wait for the other agent as long as the call lasts, and not only for 30 seconds.
+    #[prost(bool, tag = "5")]
+    pub is_patient: bool,
 }
 /// Makes a message safe to repeat: readers get it once, and the repetition gets the answer of the first attempt. An id
 /// counts for 10,000 ordered messages, or while a published message is stored on the same topic.
@@ -1400,7 +1404,7 @@ pub struct Value {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Audience {
     /// Number of nodes, including this one. 0: all nodes that are known to be alive; an agent that has just started
-    /// knows them only when it is in its group.
+    /// knows them only when it is in its group. For Publish, that includes one other agent, even if all seem dead.
     #[prost(uint64, tag = "1")]
     pub nodes: u64,
     /// Longest time to wait, in milliseconds. The answer then says how many nodes have the message. Not set: wait
@@ -1532,9 +1536,12 @@ pub struct PublishBatch {
     /// Only in the first batch: the id of the first message. The further ones of the call have the next numbers.
     #[prost(message, optional, tag = "3")]
     pub id: ::core::option::Option<MessageId>,
-    /// Only in the first batch: asks for "unconfirmed" in the answers.
-    #[prost(bool, tag = "4")]
-    pub reports_unconfirmed: bool,
+    /// Only in the first batch: as in PublishRequest.
+    #[prost(bool, tag = "5")]
+    pub is_patient: bool,
+    /// Only in the first batch: answer each message at once, and not when another agent has it.
+    #[prost(bool, tag = "6")]
+    pub waits_for_nobody: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishedBatch {
@@ -1547,11 +1554,6 @@ pub struct PublishedBatch {
     /// As in PublishResponse, for any of these messages.
     #[prost(bool, tag = "3")]
     pub keeps_value: bool,
-    /// How many of the last answered messages of the call may be lost if this agent ends now, because no other agent has
-    /// confirmed the first of them. A batch without sequences reports that the number has fallen. An agent that is its
-    /// whole group reports 0 before an orderly stop. Only set on request.
-    #[prost(uint64, optional, tag = "4")]
-    pub unconfirmed: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListenRequest {
@@ -2651,6 +2653,9 @@ pub mod agent_client {
             self.inner.unary(req, path, codec).await
         }
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
+        /// Answers when another agent has the message, so that it survives the crash of any one agent. An agent that knows no
+        /// other one answers at once. If no agent confirms anything for 30 seconds, the call fails with DEADLINE_EXCEEDED,
+        /// and the message keeps spreading.
         pub async fn publish(
             &mut self,
             request: impl tonic::IntoRequest<super::PublishRequest>,
@@ -3477,6 +3482,9 @@ pub mod agent_server {
             request: tonic::Request<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnosis>, tonic::Status>;
         /// Publishes a message on a topic. It reaches every connected node once, whether or not anybody subscribes there.
+        /// Answers when another agent has the message, so that it survives the crash of any one agent. An agent that knows no
+        /// other one answers at once. If no agent confirms anything for 30 seconds, the call fails with DEADLINE_EXCEEDED,
+        /// and the message keeps spreading.
         async fn publish(
             &self,
             request: tonic::Request<super::PublishRequest>,

@@ -1,45 +1,50 @@
 //! The lines of a pipe that have no answer yet. They outlast a connection to the agent.
 
+use super::Channel;
 use bytes::Bytes;
 use std::{collections::VecDeque, convert::Infallible, future::pending};
 use tokio::sync::{mpsc, watch};
 
 /// No further line is read while this many lines, or bytes, have no answer.
-const LINES_MAX: usize = 4096;
+const ORDERED_LINES_MAX: usize = 4096;
+/// Enough to keep the pace while receipts cross a continent. An agent knows the ids of this many lines.
+const PUBLISHED_LINES_MAX: usize = 65_536;
 const BYTES_MAX: usize = 16 << 20;
 const BATCH_LINES: usize = 1024;
 const BATCH_BYTES: usize = 64 << 10;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Backlog(watch::Sender<State>);
 
 #[derive(Debug, Default)]
 struct State {
     lines: VecDeque<Bytes>,
+    lines_max: usize,
     bytes: usize,
     /// The number of lines before these.
     answered: u64,
-    /// How many of the last answered lines may have been lost with their agent.
-    lost: u64,
     /// How many of the lines were passed to the current call.
     under_way: usize,
 }
 
 impl Backlog {
-    /// Reads all lines, and waits for their answers. A bad line ends the input.
-    pub(super) async fn fill(
-        &self,
-        mut next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
-    ) -> anyhow::Result<()> {
-        let ended = loop {
-            match next_lines().await {
-                Ok(Some(lines)) => self.add(lines.into()).await,
-                ended => break ended.map(drop),
-            }
-        };
+    pub(super) fn new(channel: &Channel) -> Self {
+        let is_ordered = matches!(channel, Channel::Order);
+        let lines_max = if is_ordered { ORDERED_LINES_MAX } else { PUBLISHED_LINES_MAX };
+        Self(watch::Sender::new(State { lines_max, ..State::default() }))
+    }
 
+    /// Adds lines, and waits until there is room for more.
+    pub(super) async fn add(&self, mut lines: VecDeque<Bytes>) {
+        while !lines.is_empty() {
+            self.0.send_modify(|state| state.take_from(&mut lines));
+            self.wait_until(State::has_room).await;
+        }
+    }
+
+    /// Waits until all lines have their answers.
+    pub(super) async fn answered(&self) {
         self.wait_until(|state| state.lines.is_empty()).await;
-        ended
     }
 
     /// Passes the lines to a call in batches. No line waits for later ones.
@@ -72,12 +77,6 @@ impl Backlog {
         self.0.borrow().under_way as u64
     }
 
-    /// Whether the fate of any line is unknown, apart from earlier calls.
-    pub(super) fn has_doubt(&self) -> bool {
-        let state = self.0.borrow();
-        state.under_way > 0 || state.lost > 0
-    }
-
     /// Removes lines that have got their answers.
     pub(super) fn finish(&self, count: usize) {
         self.0.send_modify(|state| {
@@ -93,25 +92,13 @@ impl Backlog {
         self.0.send_modify(|state| state.under_way = 0);
     }
 
-    /// Notes that the last answered lines may be lost.
-    pub(super) fn note_lost(&self, count: u64) {
-        self.0.send_modify(|state| state.lost = count.min(state.answered));
-    }
-
-    /// Names the lines that may be lost, are under way or `in_doubt` from an earlier call, or else the next one.
-    pub(super) fn describe(&self, in_doubt: u64) -> String {
+    /// Names the lines that are under way or `in_doubt` from an earlier call, or else the next one.
+    pub(super) fn describe(&self, noun: &str, in_doubt: u64) -> String {
         let state = self.0.borrow();
-        let first = state.answered - state.lost + 1;
+        let first = state.answered + 1;
         let last = state.answered + in_doubt.max(state.under_way as u64);
 
-        if last > first { format!("lines {first} to {last}") } else { format!("line {first}") }
-    }
-
-    async fn add(&self, mut lines: VecDeque<Bytes>) {
-        while !lines.is_empty() {
-            self.0.send_modify(|state| state.take_from(&mut lines));
-            self.wait_until(State::has_room).await;
-        }
+        if last > first { format!("{noun}s {first} to {last}") } else { format!("{noun} {first}") }
     }
 
     async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
@@ -128,7 +115,7 @@ impl State {
     }
 
     fn has_room(&self) -> bool {
-        self.lines.len() < LINES_MAX && self.bytes < BYTES_MAX
+        self.lines.len() < self.lines_max && self.bytes < BYTES_MAX
     }
 
     fn next_batch(&mut self) -> Vec<Bytes> {

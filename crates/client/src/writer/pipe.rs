@@ -1,7 +1,6 @@
 //! Sends each line of the input as a message, with many of them under way.
 //!
-//! An agent answers a published line before another agent has it. A pipe does not keep such lines: an agent takes 64 MiB
-//! of them, and can only check their ids for a limited time. It counts them, and fails if their agent ends.
+//! A pipe keeps each line until it has its answer, so it can send the line again if the agent restarts.
 
 use super::{Channel, Listener, Receipt, Writer, wait};
 use crate::{
@@ -12,25 +11,15 @@ use crate::{
 };
 use bytes::Bytes;
 use futures_util::{
-    StreamExt as _, TryStreamExt as _,
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
 use std::{convert::Infallible, future::pending, sync::atomic::Ordering};
 use tokio::{sync::mpsc, time::sleep_until};
-use tonic::{Code, Status};
-
-const LOST: &str = "the agent is gone, and no other agent has confirmed this input, so it may be lost; earlier lines \
-                    are safe, and later ones were not sent; `--wait 2` and `roundelay send` lose no answered line";
+use tonic::Status;
 
 /// The answers for the messages in a stream.
-type Answers = BoxStream<'static, Result<Answered, Status>>;
-
-/// The answers for the next messages, if any.
-struct Answered {
-    receipts: Vec<Receipt>,
-    /// See [`v1::PublishedBatch::unconfirmed`].
-    unconfirmed: u64,
-}
+type Answers = BoxStream<'static, Result<Vec<Receipt>, Status>>;
 
 impl Writer {
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
@@ -38,7 +27,35 @@ impl Writer {
         &self,
         link: &mut Link,
         listener: &impl Listener,
-        next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
+        mut next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
+    ) -> anyhow::Result<()> {
+        let reading = async {
+            while let Some(lines) = next_lines().await? {
+                self.backlog.add(lines.into()).await;
+            }
+            Ok(())
+        };
+        self.send_backlog(link, listener, "line", reading).await
+    }
+
+    /// Sends these messages like the lines of a pipe.
+    pub(crate) async fn send_all(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        payloads: Vec<Bytes>,
+    ) -> anyhow::Result<()> {
+        let reading = self.backlog.add(payloads.into()).map(Ok);
+        self.send_backlog(link, listener, "message", reading).await
+    }
+
+    /// Sends all that `reading` adds to the backlog. If that fails, the earlier lines still get their answers.
+    async fn send_backlog(
+        &self,
+        link: &mut Link,
+        listener: &impl Listener,
+        noun: &str,
+        reading: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<()> {
         self.series().may_have_expired = true;
 
@@ -57,12 +74,18 @@ impl Writer {
             }
         };
 
+        let answered = async {
+            let ended = reading.await;
+            self.backlog.answered().await;
+            ended
+        };
+
         let name_lines = |error: anyhow::Error| {
-            Err(error.context(self.backlog.describe(self.series().in_doubt())))
+            Err(error.context(self.backlog.describe(noun, self.series().in_doubt())))
         };
         tokio::select! {
             biased;
-            filled = self.backlog.fill(next_lines) => filled,
+            ended = answered => ended,
             error = Box::pin(sending) => name_lines(error),
             error = time_over => name_lines(error.into()),
         }
@@ -81,24 +104,17 @@ impl Writer {
     async fn stream(&self, link: &mut Link, listener: &impl Listener) -> anyhow::Result<()> {
         self.prepare(link).await?;
         let (batches, queue) = mpsc::channel(1);
-        let opened = link.agent.promptly(self.open(&link.agent, queue)).await?;
+        let opened = link.agent.promptly(self.open(&link.agent, link.patience(), queue)).await?;
         let Some(answers) = link.check(opened)? else {
             let Err(error) = self.send_singly(link, listener).await;
             return Err(error);
         };
 
-        let mut unconfirmed = 0;
-        let ended = tokio::select! {
+        let status = tokio::select! {
             biased;
-            ended = self.read_answers(link, listener, answers, &mut unconfirmed) => ended,
+            ended = self.read_answers(link, listener, answers) => ended?,
             never = self.backlog.forward(batches) => match never {},
         };
-        // A frozen agent may never pass its lines on.
-        let status = ended.inspect_err(|_| self.backlog.note_lost(unconfirmed))?;
-        if unconfirmed > 0 && may_have_ended(Failure::of(&status)) {
-            self.backlog.note_lost(unconfirmed);
-            anyhow::bail!(LOST);
-        }
 
         let under_way = self.backlog.under_way();
         if self.backlog.is_empty() {
@@ -115,10 +131,11 @@ impl Writer {
         failed
     }
 
-    /// Opens a stream. None if each line needs its own call, for `--wait`.
+    /// Opens a stream. None if each line needs its own call, to count the agents that have it.
     async fn open(
         &self,
         agent: &Agent,
+        patience: Patience,
         mut queue: mpsc::Receiver<Vec<Bytes>>,
     ) -> Result<Option<Answers>, Status> {
         let mut calls = agent.calls.clone();
@@ -126,23 +143,25 @@ impl Writer {
         let mut id = Some(self.series().id());
 
         let opened = match &self.channel {
-            Channel::Topic { audience: Some(_), .. } => return Ok(None),
-            Channel::Topic { topic, .. } => {
+            Channel::Topic { audience: Some(0 | 2..), .. } => return Ok(None),
+            Channel::Topic { topic, audience, .. } => {
                 let topic = topic.to_string();
+                let waits_for_nobody = audience.is_some();
                 let batch = move |payloads| v1::PublishBatch {
                     topic: topic.clone(),
                     payloads,
                     id: id.take(),
-                    reports_unconfirmed: true,
+                    waits_for_nobody,
+                    is_patient: patience.is_chosen(),
                 };
                 let call = calls.publish_stream(batches.map(batch)).await;
-                call.map(|call| call.into_inner().map_ok(Answered::published).boxed())
+                call.map(|call| call.into_inner().map_ok(published).boxed())
             }
             Channel::Order => {
                 let batch =
                     move |payloads| v1::SendBatch { payloads, id: id.take(), ..<_>::default() };
                 let call = calls.send_stream(batches.map(batch)).await;
-                call.map(|call| call.into_inner().map_ok(Answered::sent).boxed())
+                call.map(|call| call.into_inner().map_ok(sent).boxed())
             }
         };
 
@@ -166,14 +185,12 @@ impl Writer {
         }
     }
 
-    /// Passes on the answer for each line, and counts those that no other agent has confirmed. Returns the error that
-    /// ends the call.
+    /// Passes on the answer for each line. Returns the error that ends the call.
     async fn read_answers(
         &self,
         link: &mut Link,
         listener: &impl Listener,
         mut answers: Answers,
-        unconfirmed: &mut u64,
     ) -> Result<Status, NoAgent> {
         let mut needs_status = self.series().needs_status();
         loop {
@@ -181,19 +198,17 @@ impl Writer {
                 self.backlog.sent().await;
                 wait(&link.agent, listener, pending::<Infallible>()).await
             };
-            let answered = tokio::select! {
+            let mut receipts = tokio::select! {
                 biased;
                 next = answers.next() => match next {
-                    Some(Ok(answered)) => answered,
+                    Some(Ok(receipts)) => receipts,
                     Some(Err(status)) => return Ok(status),
                     None => return Ok(Status::aborted("no answer")),
                 },
                 Err(silent) = Box::pin(watching) => return Err(silent),
             };
             link.note_item();
-            *unconfirmed = answered.unconfirmed;
 
-            let mut receipts = answered.receipts;
             self.finish(&mut receipts, listener).await;
             self.backlog.finish(receipts.len());
 
@@ -213,26 +228,12 @@ impl Writer {
     }
 }
 
-impl Answered {
-    fn published(batch: v1::PublishedBatch) -> Self {
-        let unconfirmed = batch.unconfirmed();
-        let receipts = receipts(batch.sequences, &batch.repetitions, batch.keeps_value);
-        Self { receipts, unconfirmed }
-    }
-
-    /// A majority has each message that has a position.
-    fn sent(batch: v1::SentBatch) -> Self {
-        let receipts = receipts(batch.positions, &batch.repetitions, false);
-        Self { receipts, unconfirmed: 0 }
-    }
+fn published(batch: v1::PublishedBatch) -> Vec<Receipt> {
+    receipts(batch.sequences, &batch.repetitions, batch.keeps_value)
 }
 
-/// Whether the agent may have ended, if a stream ends with this failure.
-fn may_have_ended(failure: Failure) -> bool {
-    match failure {
-        Failure::Disconnected | Failure::Unknown(Code::Unknown) | Failure::RefusedForNow => true,
-        Failure::Refused(_) | Failure::Unknown(_) | Failure::Unsupported => false,
-    }
+fn sent(batch: v1::SentBatch) -> Vec<Receipt> {
+    receipts(batch.positions, &batch.repetitions, false)
 }
 
 fn receipts(numbers: Vec<u64>, repetitions: &[u32], keeps_value: bool) -> Vec<Receipt> {

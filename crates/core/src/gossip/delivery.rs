@@ -1,10 +1,11 @@
 //! Hands rumors to the application, once their origin has a name and no chunk is missing.
 //!
 //! `fifo` delivers them a second time, in the order of publication. `tracking` tells the origin
-//! that they have arrived. Both work only on request.
+//! that they have arrived, and `turns` paces its questions. They work only on request.
 
 mod fifo;
 mod tracking;
+mod turns;
 
 use super::{Content, Event, Heard, Origin, Rumor, effects::Cx, shared::Shared, store::Store};
 use crate::{id::Name, mutation::Mutation};

@@ -10,6 +10,7 @@ use super::{
     neighbors::{LinkState, Neighbor},
     prefix::LEVELS,
     publisher::{Outlet, Publisher},
+    receipts,
     repair::{self, Repair},
     shared::Shared,
     store::Retained,
@@ -47,6 +48,7 @@ impl Protocol for Gossip {
         if self.publisher.is_sending_chunks() {
             let (publisher, mut outlet) = self.publisher_and_outlet();
             publisher.send_chunks(&mut outlet, cx);
+            self.receipts.schedule(&self.shared.store, cx);
         }
         self.delivery.deliver_in_order(&self.shared, cx);
 
@@ -113,6 +115,9 @@ impl Gossip {
                 }
             }
 
+            Message::WantReceipt(have) => self.on_receipt_request(from, have, cx),
+            Message::Receipt(have) => self.on_receipt(from, have, cx),
+
             Message::Want { ranges, .. } => repair::answer_request(from, &ranges, shared, cx),
             Message::Forgotten(ranges) => repair.on_forgotten(from, &ranges, shared, cx),
 
@@ -140,6 +145,7 @@ impl Gossip {
             (Timer::Round, _) => forwarding.on_round(shared, cx),
             (Timer::Want, membership) => repair.on_timer(membership.as_deref(), shared, cx),
             (Timer::Audience, membership) => delivery.tracking().on_timer(membership, shared, cx),
+            (Timer::Receipt, membership) => self.receipts.on_timer(membership, shared, cx),
             (Timer::AntiEntropy, _) => self.on_anti_entropy(cx),
             (Timer::Relink, Some(membership)) => membership.relink(&shared.neighbors, cx),
             (Timer::Watch, Some(membership)) => membership.on_watch(shared, cx),
@@ -157,7 +163,10 @@ impl Gossip {
             (Command::Follow { sequence }, membership) => {
                 delivery.tracking().follow(sequence, membership, shared, cx);
             }
-            (Command::Unfollow { sequence }, _) => delivery.tracking().unfollow(sequence),
+            (Command::Unfollow { sequence }, membership) => {
+                delivery.tracking().unfollow(sequence, membership, shared, cx);
+            }
+            (Command::WantReceipt(origin), _) => self.want_receipt(origin, cx),
             (Command::Confirm, _) => comparison::greet_all(shared, cx),
             (Command::InOrder(wanted), _) => delivery.set_in_order(wanted, &shared.store),
             (Command::AddNeighbor(peer), _) => self.on_add_neighbor(peer, cx),
@@ -335,18 +344,8 @@ impl Gossip {
 
     /// A neighbour has described what it has. Requests what is missing here.
     fn on_digest(&mut self, from: NodeId, have: Vec<Have>, answer: bool, cx: &mut Cx<'_>) {
-        let is_expected = self.shared.neighbors.get(from).is_some_and(Neighbor::is_synced);
-
         for have in have {
-            let origin = have.origin;
-            let Some(sequences) = self.shared.read_have(have) else {
-                self.shared.ignore();
-                continue;
-            };
-
-            self.name_stream(origin, cx);
-            self.repair.add_missing(origin, &sequences, is_expected, &self.shared.store, cx.now());
-            self.shared.note_has_all(from, origin, &sequences);
+            self.on_have(from, have, cx);
         }
 
         if let Some(neighbor) = self.shared.neighbors.get_mut(from) {
@@ -356,6 +355,47 @@ impl Gossip {
 
         if answer {
             comparison::send_difference(from, &self.shared, cx);
+        }
+    }
+
+    /// Notes what a neighbour has of one stream, and which of those rumors are missing here.
+    fn on_have(&mut self, from: NodeId, have: Have, cx: &mut Cx<'_>) {
+        let origin = have.origin;
+        let Some(sequences) = self.shared.read_have(have) else { return self.shared.ignore() };
+        let is_expected = self.shared.neighbors.get(from).is_some_and(Neighbor::is_synced);
+
+        self.name_stream(origin, cx);
+        self.repair.add_missing(origin, &sequences, is_expected, &self.shared.store, cx.now());
+        self.shared.note_has_all(from, origin, &sequences);
+    }
+
+    // ---- Receipts ----
+
+    fn want_receipt(&mut self, origin: Origin, cx: &mut Cx<'_>) {
+        let shared = &self.shared;
+        if origin == shared.own {
+            self.receipts.want(self.publisher.accepted_end(shared), &shared.store, cx);
+        } else {
+            let peers: Vec<NodeId> = shared.neighbors.active_ids().collect();
+            receipts::request(&peers, origin, &shared.store, cx);
+        }
+    }
+
+    fn on_receipt_request(&mut self, from: NodeId, have: Have, cx: &mut Cx<'_>) {
+        let origin = have.origin;
+        self.on_have(from, have, cx);
+        self.repair.arm(cx);
+
+        receipts::answer(from, origin, &self.shared.store, cx);
+    }
+
+    fn on_receipt(&mut self, from: NodeId, have: Have, cx: &mut Cx<'_>) {
+        let before = self.shared.store.unconfirmed();
+        self.on_have(from, have, cx);
+        self.repair.arm(cx);
+
+        if self.shared.store.unconfirmed() < before {
+            self.receipts.on_progress(from, cx.now());
         }
     }
 
@@ -503,6 +543,7 @@ impl Gossip {
 
         cx.emit(Event::NeighborUp(peer));
         self.forwarding.on_neighbor_up(&self.shared, cx);
+        self.receipts.on_neighbor_up(&self.shared.store, cx);
     }
 }
 

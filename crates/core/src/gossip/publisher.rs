@@ -69,6 +69,12 @@ impl Publisher {
         self.large.as_ref().map_or(0, |large| large.chunks_sent.into())
     }
 
+    /// The number after the last accepted rumor, including its unsent chunks.
+    pub(super) fn accepted_end(&self, shared: &Shared) -> u64 {
+        let chunks = self.large.as_ref().map_or(0, |it| it.chunks(shared.config.piece_bytes));
+        shared.store.own_end() + u64::from(chunks) - self.chunks_sent()
+    }
+
     /// Publishes a rumor, or refuses it. A large one is left to [`Self::send_chunks`].
     pub(super) fn publish(
         &mut self,

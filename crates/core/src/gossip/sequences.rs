@@ -114,6 +114,13 @@ impl SequenceSet {
         true
     }
 
+    /// Adds `first..=last`. If the set would have too many ranges, it also gets the numbers before its first range.
+    pub(super) fn cover(&mut self, first: u64, last: u64) {
+        while !self.insert(first, last) {
+            self.insert(self.up_to, self.beyond[0].1);
+        }
+    }
+
     /// Adds all numbers of `other`, or becomes `other` if the union would have too many ranges.
     pub(super) fn merge(&mut self, other: &Self) {
         let fits = other.ranges().all(|(first, last)| self.insert(first, last));

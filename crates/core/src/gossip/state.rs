@@ -10,11 +10,17 @@ use super::{
     membership::{Members, Membership},
     neighbors::Neighbor,
     publisher::Publisher,
+    receipts::Receipts,
     repair::Repair,
+    sequences::SequenceSet,
     shared::Shared,
     store::Retained,
 };
-use crate::{id::NodeId, rules, time::Time};
+use crate::{
+    id::{InstanceId, NodeId},
+    rules,
+    time::Time,
+};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::time::Duration;
@@ -23,6 +29,7 @@ use core::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Gossip {
     pub(super) publisher: Publisher,
+    pub(super) receipts: Receipts,
     pub(super) anti_entropy: AntiEntropy,
     pub(super) forwarding: Forwarding,
     pub(super) delivery: Delivery,
@@ -53,6 +60,7 @@ impl Gossip {
 
         Self {
             publisher: Publisher::default(),
+            receipts: Receipts::new(),
             anti_entropy: AntiEntropy::default(),
             forwarding: Forwarding::new(),
             delivery: Delivery::new(),
@@ -97,6 +105,32 @@ impl Gossip {
         self.shared.store.first_unconfirmed().unwrap_or(end)..end
     }
 
+    /// The origin of the own rumors.
+    pub fn own_origin(&self) -> Origin {
+        self.shared.own
+    }
+
+    /// The origin of this instance, if its rumors are delivered here.
+    pub fn origin_of(&self, instance: InstanceId) -> Option<Origin> {
+        self.shared.store.named().find(|origin| origin.life == instance)
+    }
+
+    /// The first number of a stream, from this one on, that no neighbour is known to have.
+    pub fn kept_end(&self, origin: Origin, first: u64) -> u64 {
+        if origin == self.shared.own {
+            return self.unconfirmed_span().start.max(first);
+        }
+
+        let streams = self.shared.neighbors.active().filter_map(|(_, it)| it.stream(origin));
+        let spans = streams.map(|has| has.span(first)).filter(|(has_first, _)| *has_first);
+        spans.map(|(_, last)| last + 1).max().unwrap_or(first)
+    }
+
+    /// The number after the last known rumor of a stream.
+    pub(crate) fn known_end(&self, origin: Origin) -> u64 {
+        self.shared.store.known(origin).map_or(0, SequenceSet::end)
+    }
+
     /// The number after the last own rumor that this neighbour is known to have.
     pub(crate) fn own_end_at(&self, peer: NodeId) -> u64 {
         self.shared.neighbors.get(peer).map_or(0, |neighbor| neighbor.own_end(self.shared.own))
@@ -106,15 +140,19 @@ impl Gossip {
         self.shared.store.retained() > 0
     }
 
-    /// Whether own rumors wait for a confirmation, although this node knows nobody who could send
-    /// one. A dead member counts, because it may return.
-    pub(crate) fn is_full_and_alone(&self) -> bool {
+    /// Whether this node knows nobody who could confirm a rumor. A dead member counts, because it may return.
+    pub(crate) fn knows_nobody(&self) -> bool {
+        self.shared.neighbors.is_alone()
+            && !self.is_joining()
+            && self.live_count() <= 1
+            && self.former_members().all(|member| member.state == MemberState::Left)
+    }
+
+    /// Whether the own rumors of a joined network have to wait for confirmations, because they fill their memory.
+    pub(crate) fn is_full(&self) -> bool {
         !self.shared.store.accepts_own()
             && !self.publisher.is_sending_chunks()
-            && self.shared.neighbors.is_alone()
-            && !self.is_joining()
-            && self.members().count() == 1
-            && self.former_members().all(|member| member.state == MemberState::Left)
+            && self.shared.is_joined()
     }
 
     /// Lets all own rumors expire like those of other nodes.

@@ -13,6 +13,7 @@ mod forwarding;
 mod invariants;
 mod joined;
 mod membership;
+mod receipts;
 mod repair;
 mod retention;
 mod settling;

@@ -10,7 +10,7 @@ use core::time::Duration;
 pub const PIECE_BYTES_MIN: usize = 1000;
 
 /// Maximum number of own rumors whose delivery is tracked at a time.
-pub const FOLLOWED_MAX: usize = 1024;
+pub const FOLLOWED_MAX: usize = 16_384;
 
 /// Maximum number of live members. A node that would exceed it gives up ([`Event::NetworkFull`]).
 pub const MEMBERS_MAX: usize = 100_000;
@@ -428,6 +428,10 @@ pub enum Message {
         /// The hops, topic and payload of each rumor.
         said: Vec<(u32, Topic, Bytes)>,
     },
+    /// Announces what the sender has of one stream, and asks for a [`Message::Receipt`].
+    WantReceipt(Have),
+    /// What the sender has of that stream.
+    Receipt(Have),
 }
 
 impl Message {
@@ -464,6 +468,8 @@ pub enum Timer {
     Watch,
     /// Ask which nodes have received a rumor, or answer such a question.
     Audience,
+    /// Ask a neighbour for a receipt.
+    Receipt,
 }
 
 /// Identifies a publication. The application chooses it, unique within the instance.
@@ -514,6 +520,9 @@ pub enum Command {
     Forget(NodeId),
     /// Exchange rumors with this peer too, as if it were in [`Neighbors::Listed`].
     AddNeighbor(NodeId),
+    /// Ask for a receipt for all rumors of this origin so far. See [`super::Gossip::kept_end`]. For own rumors, the node
+    /// repeats the request until they are confirmed.
+    WantReceipt(Origin),
 }
 
 /// A rumor, as the application receives it.

@@ -2,11 +2,13 @@
 //!
 //! `mesh`, `ring` and `redis` show what a machine can do without handling any failure. Each node is
 //! a thread with its own connections on loopback. `roundelay` and `etcd` read and write values.
+//! `publish` publishes messages with the Rust client.
 
 mod agent;
 mod callers;
 mod etcd;
 mod mesh;
+mod publish;
 mod redis;
 mod ring;
 
@@ -22,13 +24,19 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const USAGE: &str = "use: mesh NODES COUNT WINDOW | ring NODES COUNT | redis NODES COUNT ADDRESS \
     | roundelay|etcd CALLERS VALUES fill ADDRESS... \
-    | roundelay|etcd CALLERS MILLISECONDS set|get|get-local|swap ADDRESS...";
+    | roundelay|etcd CALLERS MILLISECONDS set|get|get-local|swap ADDRESS... \
+    | publish all|each COUNT ADDRESS";
 
 fn main() -> Result<()> {
     let args: Vec<String> = env::args().skip(1).collect();
     let [probe, nodes, count, rest @ ..] = args.as_slice() else {
         return Err(USAGE.into());
     };
+
+    if let ("publish", [address]) = (probe.as_str(), rest) {
+        let result = publish::run(nodes, count.parse()?, address)?;
+        return Ok(writeln!(io::stdout(), "{result}")?);
+    }
 
     let nodes = nodes.parse()?;
     let count = count.parse()?;

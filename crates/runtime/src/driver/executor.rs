@@ -352,6 +352,7 @@ impl Executor {
         self.links.flush();
         self.shared.progress.publish(self.machine.stack());
         self.announce_full_members();
+        self.announce_kept_rumors();
         self.wake_application();
     }
 }
@@ -622,6 +623,16 @@ impl Executor {
         if *self.shared.full_members.borrow() != names {
             self.application.emit(&Event::Link(fitness::full_members(&names)));
             self.shared.full_members.send_replace(names);
+        }
+    }
+
+    fn announce_kept_rumors(&self) {
+        let Some(gossip) = self.stack().gossip() else { return };
+
+        let known = *self.shared.kept_end.borrow();
+        let end = self.stack().kept_end(gossip.own_origin(), known);
+        if end > known {
+            self.shared.kept_end.send_replace(end);
         }
     }
 

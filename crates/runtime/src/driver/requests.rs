@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_core::{
-    Name, Time, View, bootstrap,
+    InstanceId, Name, Time, View, bootstrap,
     change::ForceError,
     gossip, holds, multicast, scheduler,
     stack::Command,
@@ -22,7 +22,7 @@ use roundelay_core::{
     tokenring::{self, Wait},
     values,
 };
-use std::{sync::Arc, task::Poll};
+use std::{ops::Range, sync::Arc, task::Poll};
 use tokio::sync::{oneshot, watch};
 
 pub(super) struct RequestHandler {
@@ -152,6 +152,12 @@ impl RequestHandler {
             }
         };
         executor.command(command);
+
+        if publish.wants_receipt
+            && let Some(own) = executor.stack().gossip().map(gossip::Gossip::own_origin)
+        {
+            executor.command(Command::Gossip(gossip::Command::WantReceipt(own)));
+        }
     }
 
     /// Takes the next step of leaving, if the application has asked for that.
@@ -230,6 +236,9 @@ impl RequestHandler {
             Request::Follow { sequence, reach } => follow(sequence, reach, executor),
             Request::Unfollow { sequence } => unfollow(sequence, executor),
             Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed(executor))),
+            Request::Keeper { origin, sequences, reply } => {
+                _ = reply.send(request_keeper(origin, sequences, executor));
+            }
             Request::Values(command) => executor.command(Command::Values(command)),
             Request::ChangeValue { ticket, change, reply } => {
                 submit(ticket, change, reply, executor);
@@ -414,6 +423,18 @@ fn unfollow(sequence: u64, executor: &mut Executor) {
     if was_last {
         executor.command(Command::Gossip(gossip::Command::Unfollow { sequence }));
     }
+}
+
+fn request_keeper(origin: InstanceId, sequences: Range<u64>, executor: &mut Executor) -> u64 {
+    // A node cannot pass on a stream that it has forgotten, so there is nothing to wait for.
+    let origin = executor.stack().gossip().and_then(|gossip| gossip.origin_of(origin));
+    let Some(origin) = origin else { return sequences.end };
+
+    let end = executor.stack().kept_end(origin, sequences.start);
+    if end < sequences.end {
+        executor.command(Command::Gossip(gossip::Command::WantReceipt(origin)));
+    }
+    end
 }
 
 fn add_neighbor(name: Name, address: String, executor: &mut Executor) {

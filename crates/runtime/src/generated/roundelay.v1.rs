@@ -1736,7 +1736,7 @@ pub struct KeptHold {
 pub struct Gossip {
     #[prost(
         oneof = "gossip::Body",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub body: ::core::option::Option<gossip::Body>,
 }
@@ -1780,6 +1780,11 @@ pub mod gossip {
         Ack(super::Ping),
         #[prost(message, tag = "18")]
         Rumors(super::Rumors),
+        /// Announces what the sender has of one stream, and asks for a receipt with what the receiver has of it.
+        #[prost(message, tag = "19")]
+        WantReceipt(super::Have),
+        #[prost(message, tag = "20")]
+        Receipt(super::Have),
     }
 }
 /// Consecutive rumors of one origin.

@@ -68,6 +68,8 @@ const GOSSIP: Content = Items(&[
     (11, Items(&[(2, LEAF)])),
     (13, Items(&[(3, Numbers)])),
     (18, Items(&[(3, Numbers), (4, LEAF), (5, LEAF), (6, LEAF)])),
+    (19, Items(&[(3, Numbers)])),
+    (20, Items(&[(3, Numbers)])),
 ]);
 const CHANGE: Content = Items(&[
     (3, Items(&[(3, LEAF)])),

@@ -64,6 +64,7 @@ impl Peer for Gossip {
             Message::Parts { parts, .. } => (0, 12 * parts.len()),
             Message::Known { .. } => (0, ORIGIN + 8),
             Message::Digest { have, .. } => (0, have.iter().map(have_bytes).sum()),
+            Message::WantReceipt(have) | Message::Receipt(have) => (0, have_bytes(have)),
             Message::Want { ranges, .. } | Message::Forgotten(ranges) => {
                 (0, ranges.len() * (ORIGIN + 16))
             }

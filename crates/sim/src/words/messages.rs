@@ -217,6 +217,10 @@ impl Wording<'_> {
                 let answer = if *answer { "; asks for yours" } else { "" };
                 format!("digest: has {}{answer}", list(have, ", "))
             }
+            M::WantReceipt(have) => format!("want a receipt for {}", self.origin(have.origin)),
+            M::Receipt(have) => {
+                format!("receipt: {} below {}", self.origin(have.origin), have.up_to)
+            }
             M::Want { ranges, .. } => format!("want {}", self.ranges(ranges)),
             M::Rumors { origin, first, said } => {
                 format!("{} rumors of {}, from {first} on", said.len(), self.origin(*origin))

@@ -77,3 +77,13 @@ fn audit_fails_without_a_confirmed_write() {
         fleet.judge.expect_violation(&format!("the confirmed {kind:?}/0 is missing"));
     }
 }
+
+#[test]
+fn confirmed_message_has_to_survive_one_crash() {
+    let gossip = published();
+    gossip.judge.record("n0", Fact::Crashed);
+    assert_eq!(gossip.excuse_absence(0), None);
+
+    gossip.judge.record("n1", Fact::Crashed);
+    assert_eq!(gossip.excuse_absence(0), Some(Excuse::OnlyCopyLost));
+}

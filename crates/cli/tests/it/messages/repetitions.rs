@@ -2,12 +2,10 @@
 
 use super::{agents, numbers};
 use crate::harness::{
-    Group, SOON,
+    Group,
     calls::{connect, v1},
     wait_until,
 };
-use futures_util::{StreamExt as _, stream};
-use tokio::time::timeout;
 
 const DATA: &str = "--data-dir $NAME";
 
@@ -121,38 +119,18 @@ fn message_under_way_is_repeated_after_a_crash() {
 }
 
 #[test]
-fn publishing_pipe_names_the_lines_that_ended_with_its_agent() {
-    for signal in ["KILL", "TERM"] {
-        let mut group = agents(1, 1);
-        let mut pipe = group.spawn(1, "publish log --unknown-exit-code 9");
-        pipe.say("safe");
-        pipe.line();
+fn publishing_pipe_names_the_lines_that_no_other_agent_has_confirmed() {
+    let group = agents(1, 1);
+    let mut pipe = group.spawn(1, "publish log --timeout 8s --unknown-exit-code 9");
+    pipe.say("safe");
+    pipe.line();
 
-        group.remove(1).stop();
-        group.observe(1);
-        group.wait_output(1, "subscribe log --once", "safe");
-
-        group[0].signal("STOP");
-        for line in ["second", "third"] {
-            pipe.say(line);
-            pipe.line();
-        }
-
-        group[1].signal(signal);
-        pipe.finish().reports(9, "lines 2 to 3: the agent is gone");
-    }
-}
-
-#[tokio::test]
-async fn agent_reports_when_another_one_has_the_published_messages() {
-    let group = agents(2, 0);
-    let payloads = vec!["a".into(), "b".into()];
-    let batch = v1::PublishBatch { payloads, reports_unconfirmed: true, ..<_>::default() };
-
-    let mut calls = connect(group.ports[0]).await;
-    let call = calls.publish_stream(stream::iter([batch]).chain(stream::pending())).await;
-    let reports = call.unwrap().into_inner().map(|it| it.unwrap().unconfirmed).take(2);
-    assert_eq!(timeout(SOON, reports.collect::<Vec<_>>()).await.unwrap(), [Some(2), Some(0)]);
+    group[0].signal("STOP");
+    pipe.pipe("second\nthird\n").reports(9, "lines 2 to 3").reports(9, "keeps spreading");
+    assert_eq!(
+        group.spawn(1, "publish log --wait 1").pipe("a\nb\n").ok(),
+        "published\npublished\n"
+    );
 }
 
 #[test]

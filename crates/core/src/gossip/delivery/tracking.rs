@@ -4,6 +4,7 @@
 //! the reverse path (propagation of information with feedback; Segall 1983, *Distributed Network
 //! Protocols*). Only rumors that a publisher follows cause messages.
 
+use super::turns::{Turn, Turns};
 use crate::{
     gossip::{
         CHECKED_MAX, Event, FOLLOWED_MAX, Inquiry, MEMBERS_MAX, Message, Origin, Rumor, Strategy,
@@ -50,6 +51,9 @@ const ASK_AGAIN_MAX: Duration = Duration::from_secs(8);
 /// A question that is not repeated for this long is forgotten.
 const QUESTION_AGE: Duration = Duration::from_secs(10);
 
+/// In a full table, a question of this age makes room, although it lacks answers. No copy of it is still under way.
+const STALE_AGE: Duration = Duration::from_secs(2);
+
 /// A rumor, by its origin and sequence number.
 type Key = (Origin, u64);
 
@@ -57,6 +61,7 @@ type Key = (Origin, u64);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Tracking {
     followed: BTreeMap<u64, Followed>,
+    turns: Turns,
     questions: BTreeMap<Key, Question>,
     alarm: Alarm,
 }
@@ -69,7 +74,8 @@ struct Followed {
     /// The nodes that were alive in the last round and have not received it.
     missing: BTreeSet<NodeId>,
     round: u32,
-    ask_at: Time,
+    /// None before the first round.
+    turn: Option<Turn>,
 }
 
 /// A question that this node has received and passed on.
@@ -92,6 +98,7 @@ impl Tracking {
     pub(super) fn new() -> Self {
         Self {
             followed: BTreeMap::new(),
+            turns: Turns::default(),
             questions: BTreeMap::new(),
             alarm: Alarm::new(Timer::Audience),
         }
@@ -113,14 +120,31 @@ impl Tracking {
         }
 
         if is_new {
-            self.followed.insert(sequence, Followed::new(shared.own.node, cx.now()));
-            self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
+            let mut followed = Followed::new(shared.own.node);
+            followed.expect(live_nodes(membership.as_deref(), shared));
+            self.followed.insert(sequence, followed);
+
+            if self.turns.admit(sequence, cx.now()) {
+                self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
+            } else {
+                self.await_turn(cx);
+            }
         }
         self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
     }
 
-    pub(crate) fn unfollow(&mut self, sequence: u64) {
-        self.followed.remove(&sequence);
+    /// Stops counting the receivers of a rumor, which may give another one its turn.
+    pub(crate) fn unfollow(
+        &mut self,
+        sequence: u64,
+        membership: Option<&mut Membership>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        if let Some(followed) = self.followed.remove(&sequence) {
+            self.turns.remove(sequence, followed.turn);
+            self.begin_due_rounds(membership, shared, cx);
+        }
     }
 
     /// Another node asks which nodes have received a rumor.
@@ -143,19 +167,26 @@ impl Tracking {
             return cx.send(from, Message::Hearers { inquiry, nodes: Vec::new() });
         }
 
-        let is_known = known.is_some();
-        if inquiry.hops == u32::MAX || !(is_known || self.make_room()) {
-            return shared.ignore(); // The origin will ask again.
+        if inquiry.hops == u32::MAX {
+            return shared.ignore();
         }
-
-        let passed_on = Inquiry { hops: inquiry.hops + 1, ..inquiry };
-        let awaited = ask(passed_on, level, Some(from), membership, shared, cx);
 
         // The question can overtake the rumor. If B listed itself merely because it was asked, the
         // origin would report a delivery that may never happen.
         let is_delivered =
             shared.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard);
         let unreported = is_delivered.then_some(shared.own.node).into_iter().collect();
+
+        // Without a place in the table, this node answers only for itself. The origin will ask again.
+        if known.is_none() && !self.make_room(cx.now()) {
+            if is_delivered {
+                cx.send(from, Message::Hearers { inquiry, nodes: unreported });
+            }
+            return;
+        }
+
+        let passed_on = Inquiry { hops: inquiry.hops + 1, ..inquiry };
+        let awaited = ask(passed_on, level, Some(from), membership, shared, cx);
 
         let asked = cx.now();
         let question =
@@ -202,20 +233,13 @@ impl Tracking {
     /// Repeats the own questions that are due, and sends the answers that have waited long enough.
     pub(crate) fn on_timer(
         &mut self,
-        mut membership: Option<&mut Membership>,
+        membership: Option<&mut Membership>,
         shared: &Shared,
         cx: &mut Cx<'_>,
     ) {
         let now = cx.now();
         self.alarm.on_fired();
-
-        let due = self.followed.iter().filter(|(_, followed)| followed.ask_at <= now);
-        let due: Vec<u64> = due.map(|(sequence, _)| *sequence).collect();
-        for sequence in due {
-            self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
-            // Members may have joined or left.
-            self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
-        }
+        self.begin_due_rounds(membership, shared, cx);
 
         for question in self.questions.values_mut() {
             if question.answer_at.is_some_and(|at| at <= now) {
@@ -223,7 +247,7 @@ impl Tracking {
             }
         }
 
-        if let Some(next) = self.next_due() {
+        if let Some(next) = self.questions.values().filter_map(|it| it.answer_at).min() {
             self.alarm.set(next, cx);
         }
     }
@@ -235,6 +259,7 @@ impl Tracking {
 
     pub(super) fn check_invariants(&self, shared: &Shared) {
         assert!(self.followed.len() <= FOLLOWED_MAX, "the number of followed rumors is limited");
+        assert_eq!(self.turns.len(), self.followed.len(), "each followed rumor gets its turn");
         assert!(self.questions.len() <= QUESTIONS_MAX, "the number of questions is limited");
 
         if let Some((sequence, _)) = self.followed.last_key_value() {
@@ -249,28 +274,54 @@ impl Tracking {
         }
     }
 
-    /// Returns whether another question fits. A full table forgets a finished one.
+    /// Returns whether another question fits. A full table forgets a finished one, or else a stale one.
     ///
     /// A question is remembered so that it cannot circulate. But a node passes it on before it answers, so once all
-    /// asked nodes have answered, none of them sends it here again.
+    /// asked nodes have answered, none of them sends it here again. Others never finish, because a node is frozen or
+    /// has given up their rumors. If they kept their places, this node would pass on no question of any origin.
     ///
     /// An answer does not say whether a more distant receiver will follow. An origin that waits for one asks again, so
     /// repeated questions go last. Apart from that, the oldest one goes first.
-    fn make_room(&mut self) -> bool {
+    fn make_room(&mut self, now: Time) -> bool {
         if self.questions.len() < QUESTIONS_MAX {
             return true;
         }
 
-        let finished = self.questions.iter().filter(|(_, question)| question.is_finished());
+        let is_needless = |it: &Question| it.is_finished() || now.since(it.asked) >= STALE_AGE;
+        let needless = self.questions.iter().filter(|(_, question)| is_needless(question));
         let first =
-            finished.min_by_key(|(_, question)| (question.inquiry.round > 1, question.asked));
+            needless.min_by_key(|(_, it)| (!it.is_finished(), it.inquiry.round > 1, it.asked));
         let Some((&key, _)) = first else { return false };
 
         self.questions.remove(&key);
         true
     }
 
-    /// Asks which of the nodes that are alive now have received an own rumor.
+    fn begin_due_rounds(
+        &mut self,
+        mut membership: Option<&mut Membership>,
+        shared: &Shared,
+        cx: &mut Cx<'_>,
+    ) {
+        while let Some(sequence) = self.turns.take_due(cx.now()) {
+            // Members may have joined or left.
+            let followed =
+                self.followed.get_mut(&sequence).expect("only followed rumors have turns");
+            followed.expect(live_nodes(membership.as_deref(), shared));
+
+            self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
+            self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
+        }
+        self.await_turn(cx);
+    }
+
+    fn await_turn(&mut self, cx: &mut Cx<'_>) {
+        if let Some(next) = self.turns.next_due() {
+            self.alarm.set(next, cx);
+        }
+    }
+
+    /// Asks which nodes have received an own rumor.
     fn begin_round(
         &mut self,
         sequence: u64,
@@ -279,15 +330,12 @@ impl Tracking {
         cx: &mut Cx<'_>,
     ) {
         let Some(followed) = self.followed.get_mut(&sequence) else { return };
-        let live = match &membership {
-            Some(membership) => membership.members().announced().collect(),
-            None => shared.neighbors.active_ids().collect(),
-        };
-        followed.begin_round(live, cx.now());
+        let turn = followed.begin_round(cx.now());
+        self.turns.note_asked(sequence, turn);
 
         let inquiry = Inquiry { origin: shared.own, sequence, round: followed.round, hops: 1 };
         ask(inquiry, 0, None, membership, shared, cx);
-        self.alarm.set(followed.ask_at, cx);
+        self.alarm.set(turn.next, cx);
     }
 
     /// Reports to the application how many nodes have received an own rumor, and which have not.
@@ -316,27 +364,24 @@ impl Tracking {
             missing: followed.missing.iter().take(MISSING_MAX).copied().collect(),
         });
     }
-
-    /// When the next round or answer is due.
-    fn next_due(&self) -> Option<Time> {
-        let rounds = self.followed.values().map(|followed| followed.ask_at);
-        let answers = self.questions.values().filter_map(|question| question.answer_at);
-        rounds.chain(answers).min()
-    }
 }
 
 impl Followed {
-    fn new(own: NodeId, now: Time) -> Self {
-        Self { received: BTreeSet::from([own]), missing: BTreeSet::new(), round: 0, ask_at: now }
+    fn new(own: NodeId) -> Self {
+        Self { received: BTreeSet::from([own]), missing: BTreeSet::new(), round: 0, turn: None }
     }
 
-    fn begin_round(&mut self, live: BTreeSet<NodeId>, now: Time) {
+    /// Notes which nodes are alive now.
+    fn expect(&mut self, live: BTreeSet<NodeId>) {
         self.missing = live;
         self.missing.retain(|id| !self.received.contains(id));
+    }
 
+    fn begin_round(&mut self, now: Time) -> Turn {
         let delay = ASK_AGAIN * (1 << self.round.min(8));
-        self.ask_at = now + delay.min(ASK_AGAIN_MAX);
         self.round = self.round.saturating_add(1);
+
+        *self.turn.insert(Turn { began: now, next: now + delay.min(ASK_AGAIN_MAX) })
     }
 
     /// Returns whether any of these receivers is new.
@@ -396,6 +441,13 @@ impl Question {
         for nodes in core::mem::take(&mut self.unreported).chunks(NAMED_MAX) {
             cx.send(self.from, Message::Hearers { inquiry: self.inquiry, nodes: nodes.to_vec() });
         }
+    }
+}
+
+fn live_nodes(membership: Option<&Membership>, shared: &Shared) -> BTreeSet<NodeId> {
+    match membership {
+        Some(membership) => membership.members().announced().collect(),
+        None => shared.neighbors.active_ids().collect(),
     }
 }
 

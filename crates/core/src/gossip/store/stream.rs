@@ -26,8 +26,8 @@ pub(super) struct Stream {
     /// The hash in the hash tree, and whether it is out of date.
     pub(super) hash: u64,
     has_changed: bool,
-    /// All rumors that count as known but have never arrived are in this range.
-    given_up: Option<(u64, u64)>,
+    /// The rumors that count as known but have never arrived. After very many gaps, it also has the oldest other ones.
+    given_up: Option<Box<SequenceSet>>,
 }
 
 /// A retained rumor, and how it arrived.
@@ -109,17 +109,15 @@ impl Stream {
     }
 
     pub(super) fn give_up(&mut self, first: u64, last: u64) {
-        let (lowest, highest) = self.given_up.unwrap_or((first, last));
-        self.given_up = Some((lowest.min(first), highest.max(last)));
+        self.given_up.get_or_insert_default().cover(first, last);
     }
 
-    /// Whether this rumor may have been given up. The range also covers rumors that have arrived.
+    /// Whether this rumor may have been given up.
     pub(super) fn may_be_given_up(&self, sequence: u64) -> bool {
         let content = self.get(sequence).map(|retained| &retained.rumor.content);
         let has_arrived = matches!(content, Some(Content::User { .. }));
 
-        !has_arrived
-            && self.given_up.is_some_and(|(first, last)| (first..=last).contains(&sequence))
+        !has_arrived && self.given_up.as_ref().is_some_and(|it| it.contains(sequence))
     }
 
     /// Adds a requested range of this stream to an answer, until that is full.

@@ -191,3 +191,17 @@ fn rumor_with_a_lost_chunk_is_given_up() {
         assert_eq!(node.status().retained_bytes, 0);
     }
 }
+
+#[test]
+fn rumor_between_two_lost_ones_counts_as_delivered() {
+    let mut node = TestNode::with_record(config(1 << 20), &[1]);
+    for index in 0..3 {
+        node.receive(1, chunk(9, 2, index));
+    }
+
+    let store = &mut node.gossip.shared.store;
+    for lost in [1, 5] {
+        store.give_up(Range { origin: origin(9), first: lost, last: lost });
+    }
+    assert_eq!([1, 4, 5].map(|it| store.was_delivered(origin(9), it)), [false, true, false]);
+}

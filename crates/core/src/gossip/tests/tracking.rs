@@ -172,3 +172,34 @@ fn open_question_keeps_its_place() {
 
     assert!(!takes_question(&mut node, 2000));
 }
+
+#[test]
+fn stale_question_makes_room() {
+    let mut node = with_full_table();
+    node.wait(1000);
+    assert!(takes_question(&mut node, 2000));
+}
+
+#[test]
+fn node_with_a_full_table_still_reports_itself() {
+    let mut node = with_full_table();
+    node.receive(1, record(8, 1));
+    node.receive(1, rumor(8, 1, 1));
+    assert_eq!(node.receive(1, question(8, 1, 1)), [send(1, answer(8, 1, 1, &[0]))]);
+}
+
+#[test]
+fn rumors_without_answers_take_turns_and_leave_room_for_a_new_one() {
+    let questions = |effects| sent_to(1, effects).count();
+    let follow = |node: &mut TestNode, sequence| {
+        node.publish(HELLO);
+        questions(node.command(Command::Follow { sequence }))
+    };
+
+    let mut node = TestNode::new(tree(), &[1]);
+    assert_eq!((1..=1100).map(|sequence| follow(&mut node, sequence)).sum::<usize>(), 1024);
+    assert_eq!(questions(node.command(Command::Unfollow { sequence: 1 })), 1);
+
+    assert_eq!(questions(node.timer(Timer::Audience, 1000)), 512);
+    assert_eq!(follow(&mut node, 1101), 1);
+}

@@ -316,7 +316,7 @@ impl Random {
         let [round, hops] = self.numbers().map(|number| number as u32);
         let inquiry = gossip::Inquiry { origin, sequence, round, hops };
 
-        match self.below(18) {
+        match self.below(20) {
             0 => Message::Neighbor { hash, answer, by_parts: true },
             1 => Message::Rumor(self.rumor()),
             2 => Message::Delegated { level, rumor: self.rumor() },
@@ -343,6 +343,8 @@ impl Random {
                 let watch_me = self.maybe(Self::flag);
                 Message::Table { hash, rumors, whole: false, watch_me }
             }
+            17 => Message::WantReceipt(self.have()),
+            18 => Message::Receipt(self.have()),
             _ => {
                 let what = self.pick(&[Compared::Rumors, Compared::Members]);
                 let parts = self.list(0..=20, |random| (random.number() as u32, random.number()));
