@@ -173,6 +173,9 @@ impl Wait {
             cause = None;
 
             if let Some((agent, status)) = answer {
+                // The further questions can take too long, as when the member of an observer is frozen.
+                cause = matches!(self.awaited, Awaited::Receipt).then(|| NO_RECEIPT.into());
+
                 let is_long = true;
                 cause = Box::pin(self.cause(&agent, status, is_long)).await;
             }
@@ -295,8 +298,8 @@ async fn publishing_cause(
 ) -> (Option<String>, Option<String>) {
     // The agent lists itself.
     let is_up = |member: &&v1::Member| member.state() == State::Up;
-    let is_alone =
-        members(agent).await.is_ok_and(|it| it.members.iter().filter(is_up).count() <= 1);
+    let known = timeout(MEMBER_TIME, members(agent)).await.ok().and_then(Result::ok);
+    let is_alone = known.is_some_and(|it| it.members.iter().filter(is_up).count() <= 1);
 
     // An id can only be checked against the stored messages once the agent has fetched them.
     let is_behind = doubt_of(status, Subject::Values) == Some(v1::Reason::Behind);

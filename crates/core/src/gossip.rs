@@ -11,7 +11,7 @@
 //! | part | job | state |
 //! | --- | --- | --- |
 //! | `publisher` | publishes own rumors | the large rumor that is being sent in chunks |
-//! | `receipts` | asks a neighbour to confirm own rumors | what is wanted, and whom to ask |
+//! | `receipts` | asks a neighbour to confirm own rumors | the last request, the fastest neighbour |
 //! | `anti_entropy` | decides when to compare, and with whom | whose turn it is |
 //! | `comparison` | finds the differences from a neighbour | none |
 //! | `forwarding` | passes new rumors on, by the strategy | hot rumors, announcements |

@@ -187,9 +187,8 @@ class _Write:
             yield from ticket.until(ticket.is_admitted, self._retry.limit())
 
         is_recognizable = self._method != "Send" or status.features.send_ids
-        self._attempt = (
-            {"count": self._count, "group": status.group, "after": status.position} if is_recognizable else None
-        )
+        attempt = {"count": self._count, "group": status.group, "after": status.position}
+        self._attempt = attempt if is_recognizable else None
         self._position = status.position
 
         return (yield from self._ask({"is_new": not self._is_named}))
@@ -351,7 +350,8 @@ def _explained(address: str) -> Iterator[None]:
             if failed.code == Code.OUT_OF_RANGE and not _api.is_refusal(failed):
                 raise Final(OutcomeUnknown(failed.details)) from None
             # The agent has waited for another one as long as the call may.
-            if failed.code == Code.DEADLINE_EXCEEDED and failed.metadata.get("roundelay-outcome") == "unknown":
+            outcome = failed.metadata.get("roundelay-outcome")
+            if failed.code == Code.DEADLINE_EXCEEDED and outcome == "unknown":
                 raise Final(OutcomeUnknown(failed.details)) from None
             # The lock was lost while the members were saving the change.
             if failed.code == Code.ABORTED and not (_api.is_refusal(failed) or _api.is_transient(failed)):

@@ -55,7 +55,7 @@ fn publish(fleet: &mut Fleet, at: usize, count: usize) {
 fn early_subscriber_that_falls_behind_hears_of_its_gap() {
     on_fleet(Setup { limits: TINY_STORES, ..Setup::of(2) }, |fleet| {
         let subscriber = start_with_agent(fleet, 1, secs(60));
-        publish(fleet, 1, 3);
+        (0..3).for_each(|_| fleet.publish_unconfirmed(1, "log", vec![0; MESSAGE_BYTES]));
         fleet.heal();
         publish(fleet, 1, BURST - 3);
 

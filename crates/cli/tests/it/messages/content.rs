@@ -95,7 +95,7 @@ fn blocked_publisher_says_why() {
     group.kill(&[1]);
     File::create(group.dir.join("large")).unwrap().set_len(64 << 20).unwrap();
     group.wait_output(0, "members", "down");
-    group.ok(0, "publish files --file large");
+    group.ok(0, "publish files --file large --wait 1");
 
     let mut publisher = group.spawn(0, "publish deploys small");
     publisher.wait_stderr("the message is waiting: no other agent is connected");

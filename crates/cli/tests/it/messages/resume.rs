@@ -15,7 +15,7 @@ fn texts(process: &Process) -> Vec<&str> {
 fn readers_survive_agent_restart() {
     let mut group = agents(1, 1);
     let write = |group: &Group, text| {
-        ["publish news", "send"].map(|line| group.spawn(0, line).pipe(text).ok())
+        ["publish news --wait 1", "send"].map(|line| group.spawn(0, line).pipe(text).ok())
     };
     let lines = ["subscribe news --fifo --since 1h", "deliveries --from 1"];
     let mut readers = lines.map(|line| group.spawn(1, &format!("{line} --output json")));
