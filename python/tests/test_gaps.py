@@ -218,3 +218,11 @@ def test_messages_that_overtake_the_status_cause_no_warning(
         checks.clear()
         wait_until(lambda: len(checks) > 5)
     assert caplog.text == ""
+
+
+def test_gap_of_unknown_size_counts_as_one_message(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
+    events = [{"cursor": cursor_before(1)}, event_with(1) | {"gaps": [{"count": 1}], "is_last": True}]
+    fake.methods["Listen"] = lambda *_: iter(events)
+
+    assert read_missed() == [1]
+    assert "agents have restarted" in caplog.text

@@ -271,3 +271,43 @@ def test_removal_reaches_a_subscriber_that_has_begun_the_value(topic: str, state
 
     position = json.loads((state_dir / "subscriptions/web1/app.json").read_text())["position"]
     assert Cursor(base64.b64decode(position["cursor"])).take_versions() == {}
+
+
+@pytest.mark.parametrize("is_command_first", [False, True])
+def test_progress_at_a_replaced_agent_is_taken_over(
+    is_command_first: bool, subscribe: Subscribe, state_dir: Path, topic: str
+) -> None:
+    def by_command() -> str:
+        return run(PROGRAM, "subscribe", topic, "--as=app", "--count=1", "--raw", "--timeout=60s")
+
+    first, second = (by_command, partial(first_text, subscribe))[:: 1 if is_command_first else -1]
+    assert first() == "one"
+
+    former = (state_dir / "subscriptions/web1").rename(state_dir / "subscriptions/former")
+    assert second() == "two"
+    assert (former / "app.moved").exists()
+    assert not (former / "app.json").exists()
+
+
+def test_running_agents_have_separate_progress(subscribe: Subscribe, other: str, topic: str) -> None:
+    assert first_text(subscribe) == "one"
+    assert first_text(partial(roundelay.subscribe, topic, name="app", agent=other, since=600)) == "one"
+    assert first_text(subscribe) == "two"
+
+
+def test_unclear_progress_is_refused(subscribe: Subscribe, state_dir: Path) -> None:
+    own = state_dir / "subscriptions/web1"
+    for agent in ("former", "earlier"):
+        shutil.copytree(own, own.with_name(agent))
+
+    (own / "app.json").rename(own / "app.moved")
+    with pytest.raises(roundelay.Refused, match=r"earlier/app\.json or .*former/app\.json"):
+        subscribe()
+
+    for agent in ("former", "earlier"):
+        shutil.rmtree(own.with_name(agent))
+    with pytest.raises(roundelay.Refused, match="has taken over the subscription app"):
+        subscribe()
+
+    (own / "app.moved").rename(own / "app.json")
+    assert first_text(subscribe) == "one"

@@ -7,6 +7,7 @@ mod durable;
 mod durations;
 mod force;
 mod full_disks;
+mod gaps;
 mod holds;
 mod identity;
 mod jobs;

@@ -66,7 +66,7 @@ impl Messages {
         data_dir: Option<&Path>,
     ) -> Self {
         Self {
-            rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors, data_dir.is_none()),
+            rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors, data_dir),
             subscribers: Subscribers::default(),
             earlier_ids: EarlierIds::open(
                 node.clone(),

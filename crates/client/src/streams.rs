@@ -7,6 +7,7 @@ pub mod ledger;
 pub mod order;
 mod place;
 mod position;
+mod predecessor;
 mod progress;
 pub mod rumors;
 

@@ -44,7 +44,7 @@ pub(super) struct Gossip {
 struct Subscription {
     /// It has to get the writes after this time.
     start: Duration,
-    /// The time of its last notice of missed messages, for each origin.
+    /// The time of its last notice of missed messages, for each origin. An empty name stands for all.
     missed: BTreeMap<String, Duration>,
     /// The copy that it has got of each topic. The time of its publication identifies a copy.
     seen: BTreeMap<String, SystemTime>,
@@ -174,13 +174,52 @@ impl Gossip {
     fn check_missed(&self, notice: &str) -> String {
         let origin = notice.split(' ').skip_while(|word| *word != "by").nth(1).unwrap_or_default();
 
-        if self.setup.displaces_published() {
+        let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
+
+        if origin.is_empty() {
+            // An agent that restarts alone learns from the others that nothing is missing.
+            let is_impaired =
+                self.judge.round().iter().any(|it| matches!(it.fact, Fact::Impaired(_)));
+            if ended.len() > 1
+                || (!ended.is_empty() && (is_impaired || self.judge.has(Fact::HalfAway)))
+            {
+                self.judge.count("unknown gap of a subscriber after a restart");
+            } else {
+                self.judge.fail(notice);
+            }
+        } else if self.setup.displaces_published() {
             self.judge.count("gap of a subscriber at a tiny store");
+        } else if ended.contains(origin) && self.judge.has(Fact::MembersEnded) {
+            self.judge.count("gap of a subscriber after a restart of all members");
         } else {
-            let has_ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]).contains(origin);
-            self.judge.fail_unless(has_ended.then_some(Excuse::OnlyCopyLost), notice);
+            self.judge.fail_unless(ended.contains(origin).then_some(Excuse::OnlyCopyLost), notice);
         }
         origin.into()
+    }
+
+    /// Whether all agents have ended after a write, so that its subscribers have to get it or hear of a gap.
+    ///
+    /// Agents that outlive the only copies of a message cannot know of it, even if they stop in order later.
+    fn is_before_end_of_all(&self, write: &Write) -> bool {
+        let is_origin_lost =
+            self.has_since(write.began, &write.origin, &[Fact::Crashed, Fact::LostData]);
+        let may_be_outlived = is_origin_lost && self.setup.has_disks();
+
+        let mut running = BTreeSet::new();
+        for entry in self.judge.since(Duration::ZERO) {
+            let is_later = entry.time >= write.began;
+            match entry.fact {
+                Fact::Started if is_later => return false,
+                Fact::Stopped if is_later && may_be_outlived => return false,
+                Fact::Started => _ = running.insert(entry.machine),
+                Fact::Stopped | Fact::Crashed => _ = running.remove(&entry.machine),
+                _ => continue,
+            }
+            if is_later && running.is_empty() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Checks a copy of a write, whose subscriber may have got an earlier one.
@@ -206,8 +245,15 @@ impl Gossip {
 
     pub(super) async fn audit(&self, user: &User) {
         let began = trace::now();
-        let excuse =
-            |index| self.excuse_absence(index).or_else(|| self.excuse_start(index, user, began));
+        let lacks_notice = |index: usize| {
+            self.kind == Kind::Message
+                && self.is_unseen(index, user)
+                && self.is_before_end_of_all(&self.writes.borrow()[index])
+        };
+        let excuse = |index| {
+            let absence = self.excuse_absence(index).filter(|_| !lacks_notice(index));
+            absence.or_else(|| self.excuse_start(index, user, began))
+        };
 
         let missing = loop {
             sleep(secs(1)).await;
@@ -253,7 +299,7 @@ impl Gossip {
             let Subscription { start, missed, seen } = &*subscription.borrow();
             let write = &self.writes.borrow()[index];
 
-            let complete_since = missed.get(&write.origin).unwrap_or(start);
+            let complete_since = missed.get(&write.origin).max(missed.get("")).unwrap_or(start);
             write.began > *complete_since && !seen.contains_key(&self.topic(index))
         })
     }

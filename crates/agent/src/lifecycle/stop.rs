@@ -47,6 +47,7 @@ pub(super) async fn serve_and_stop(
     let left = daemon.store_messages(leaving).await;
 
     stop.save_ids().await;
+    stop.save_summary().await;
     stop.close().await;
     stop.into_exit(left.and(ran))
 }
@@ -169,6 +170,7 @@ impl<'a> Stop<'a> {
         let had_others = node.members().await.len() + node.former_members().await.len() > 1;
         let leaves_others = had_others && node.view().is_some() && self.exit.is_none();
         self.state.calls.messages.earlier_ids.note_group().await;
+        self.state.calls.messages.rumors.prepare_stop().await;
 
         let left = self.context.leave_within(node, limit).await;
         left.inspect_err(|error| self.state.calls.drain.note_loss(&error.to_string()))?;
@@ -196,6 +198,18 @@ impl<'a> Stop<'a> {
         {
             let text = format!(
                 "warning: cannot save the ids of the last ordered messages, so they may be sent again: {error}"
+            );
+            self.context.output.stderr_line(text).await;
+        }
+    }
+
+    /// Saves which messages were published. Those of a group that the agent gives up do not concern the next one.
+    async fn save_summary(&self) {
+        if !self.rejoins()
+            && let Err(error) = self.state.calls.messages.rumors.save().await
+        {
+            let text = format!(
+                "warning: cannot save which messages were published, so subscribers may report a gap: {error}"
             );
             self.context.output.stderr_line(text).await;
         }

@@ -1,30 +1,41 @@
 //! The last rumors in the order of their arrival, and the current values. Subscribers read them at their own pace.
 
+mod continuity;
 mod copies;
 mod entry;
 mod history;
+mod recall;
 mod run;
+mod stop_file;
 mod stored;
+mod summary;
+mod survey;
 
 pub(crate) use entry::{
     AGE_MAX, Entry, Now, Retention, ms_before, time_of, with_stamp, with_version,
 };
-pub(crate) use history::{SequenceSets, Since, Undated};
+pub(crate) use history::{Interest, SequenceSets, Since, Undated, without};
 pub(crate) use run::Run;
 pub(crate) use stored::Stored;
 
 use crate::{group::GroupState, message_log::follows};
 use futures_util::FutureExt as _;
 use roundelay::{
-    MessageId, Name, Node, Rumor, Rumors, Topic,
+    MemberState, MessageId, Name, Node, Rumor, Rumors, Topic,
+    host::thread::spawn_blocking,
     values::{Value, ValueChanges},
 };
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
-use std::{sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use summary::{Instance, Other};
 use tokio::{
     sync::{Mutex, mpsc, oneshot, watch},
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout},
 };
 
 /// A version counts as one from the future if it is this far ahead. Each change within a millisecond adds one.
@@ -33,6 +44,8 @@ const FUTURE_TOPICS_MAX: usize = 100;
 /// A member gets a confirmed value before its rumor. The log waits this long for the rumor, because subscribers get each
 /// change that has one, with its sequence number and id.
 const RUMOR_PATIENCE: Duration = Duration::from_millis(50);
+/// How long a stop waits for the last rumors of the node.
+const END_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Keeps the rumors that the node delivers.
 pub(crate) struct RumorLog {
@@ -41,6 +54,9 @@ pub(crate) struct RumorLog {
     stored: watch::Sender<Stored>,
     updates: mpsc::Sender<Updated>,
     inputs: Mutex<Inputs>,
+    /// The file for the summary of a stop, and the other agents at that time.
+    stop_file: Option<PathBuf>,
+    others: OnceLock<Vec<Other>>,
 }
 
 struct Inputs {
@@ -57,54 +73,67 @@ impl RumorLog {
         node: Node,
         group: Arc<GroupState>,
         rumors: Rumors,
-        is_volatile: bool,
+        data_dir: Option<&Path>,
     ) -> Self {
         let (updates, requests) = mpsc::channel(1);
         let inputs = Inputs { rumors, values: node.value_changes(), requests };
 
+        let stop_file = data_dir.map(|dir| dir.join(stop_file::NAME));
+        let last_stop = stop_file.as_deref().and_then(|path| stop_file::take(path, Now::read()));
+
         let stored = watch::Sender::<Stored>::default();
         stored.send_modify(|stored| {
             stored.catch_up = CatchUp::Running;
-            stored.is_volatile = is_volatile;
+            stored.is_volatile = data_dir.is_none();
             stored.started_ms = Now::read().boot_ms;
+            stored.continuity.survey.is_early = true;
+            stored.continuity.note_stop(node.name().as_str(), last_stop);
         });
-        Self { node, group, stored, updates, inputs: Mutex::new(inputs) }
+
+        let inputs = Mutex::new(inputs);
+        Self { node, group, stored, updates, inputs, stop_file, others: OnceLock::new() }
     }
 
     /// Fills the log until the node stops.
     pub(crate) async fn fill(&self) {
-        let inputs = &mut *self.inputs.lock().await;
-        let mut changes = self.group.changes();
-        let mut copy_at = None;
-
-        loop {
-            tokio::select! {
-                rumor = inputs.rumors.next_block() => {
-                    let Some(rumor) = rumor else { break };
-                    self.add_waiting(rumor.ok(), &mut inputs.rumors);
-                    tokio::task::yield_now().await;
-                }
-                () = inputs.values.changed(), if copy_at.is_none() => {
-                    copy_at = Some(Instant::now() + RUMOR_PATIENCE);
-                }
-                () = sleep_until(copy_at.unwrap_or_else(Instant::now)), if copy_at.is_some() => {
-                    copy_at = None;
-                    self.copy_values(inputs).await;
-                }
-                Some(updated) = inputs.requests.recv() => {
-                    self.group.refresh().await;
-                    self.check_catch_up(inputs).await;
-                    self.settle(inputs).await;
-                    // An error means that the subscriber is gone.
-                    let _ = updated.send(());
-                }
-                _ = changes.changed() => self.on_readiness(inputs).await,
-            }
+        if let Some(own) = self.node.instance().await {
+            self.update(|stored| stored.continuity.begin(own));
         }
 
-        self.stored.send_modify(|stored| stored.has_ended = true);
-        inputs.requests.close();
-        while inputs.requests.recv().await.is_some() {}
+        tokio::select! {
+            () = self.follow_node() => {}
+            never = Box::pin(self.survey()) => match never {},
+        }
+    }
+
+    /// Notes the other agents, just before the node stops.
+    pub(crate) async fn prepare_stop(&self) {
+        drop(self.open().await);
+        // Without a majority, this agent may be the one that is cut off.
+        let trusts_deaths = self.group.has(Need::Majority);
+
+        let all = self.node.members().await.into_iter().chain(self.node.former_members().await);
+        let others = all.filter(|it| it.name != *self.node.name()).map(|it| Other {
+            name: it.name.to_string(),
+            instance: Instance::of(it.life),
+            has_left: it.state == MemberState::Left,
+            has_died: it.state == MemberState::Dead && trusts_deaths,
+        });
+        drop(self.others.set(others.collect()));
+    }
+
+    /// Saves which messages have existed, after the node has stopped. The next instance tells its subscribers of those.
+    pub(crate) async fn save(&self) -> anyhow::Result<()> {
+        let Some((path, others)) = self.stop_file.clone().zip(self.others.get().cloned()) else {
+            return Ok(());
+        };
+
+        let mut stored = self.stored.subscribe();
+        drop(timeout(END_PATIENCE, stored.wait_for(|it| it.has_ended)).await);
+
+        let now = Now::read();
+        let stop = stored.borrow().stop(self.node.name().as_str(), others, now);
+        Ok(spawn_blocking(move || stop_file::save(&path, stop, now)).await??)
     }
 
     /// Waits until the log has all that the node has.
@@ -149,6 +178,41 @@ impl RumorLog {
         self.stored.borrow().values.get(topic).is_some_and(|value| value.payload.is_some())
     }
 
+    async fn follow_node(&self) {
+        let inputs = &mut *self.inputs.lock().await;
+        let mut changes = self.group.changes();
+        let mut copy_at = None;
+
+        loop {
+            tokio::select! {
+                rumor = inputs.rumors.next_block() => {
+                    let Some(rumor) = rumor else { break };
+                    self.add_waiting(rumor.ok(), &mut inputs.rumors);
+                    tokio::task::yield_now().await;
+                }
+                () = inputs.values.changed(), if copy_at.is_none() => {
+                    copy_at = Some(Instant::now() + RUMOR_PATIENCE);
+                }
+                () = sleep_until(copy_at.unwrap_or_else(Instant::now)), if copy_at.is_some() => {
+                    copy_at = None;
+                    self.copy_values(inputs).await;
+                }
+                Some(updated) = inputs.requests.recv() => {
+                    self.group.refresh().await;
+                    self.check_catch_up(inputs).await;
+                    self.settle(inputs).await;
+                    // An error means that the subscriber is gone.
+                    let _ = updated.send(());
+                }
+                _ = changes.changed() => self.on_readiness(inputs).await,
+            }
+        }
+
+        self.stored.send_modify(|stored| stored.has_ended = true);
+        inputs.requests.close();
+        while inputs.requests.recv().await.is_some() {}
+    }
+
     async fn on_readiness(&self, inputs: &mut Inputs) {
         self.check_catch_up(inputs).await;
         self.update(|stored| stored.expire(Now::read().boot_ms));
@@ -161,7 +225,8 @@ impl RumorLog {
     /// Wakes the subscribers only if there is news. Each of thousands causes an update when it starts.
     fn update(&self, change: impl FnOnce(&mut Stored)) {
         let version = |it: &Stored| {
-            (it.end(), it.dropped, it.losses, it.values.end(), it.catch_up, it.is_current)
+            let survey = (it.continuity.version(), it.continuity.survey);
+            (it.end(), it.dropped, it.losses, it.values.end(), it.catch_up, it.is_current, survey)
         };
 
         self.stored.send_if_modified(|stored| {

@@ -44,7 +44,7 @@ pub(crate) struct Subscriber {
 pub(crate) enum Place {
     Rumors {
         topics: Option<Topics>,
-        cursor: Cursor,
+        cursor: Box<Cursor>,
     },
     /// `arrivals` are unfinished positions, each with the time of the first report that found it.
     Order {
@@ -114,7 +114,7 @@ impl Place {
 
         let Cursor { passed, .. } =
             Cursor::decode(&bytes).ok_or_else(|| invalid("the cursor is damaged"))?;
-        Ok(Self::Rumors { topics, cursor: Cursor { passed, ..Cursor::default() } })
+        Ok(Self::Rumors { topics, cursor: Box::new(Cursor { passed, ..Cursor::default() }) })
     }
 
     fn of_order(next: u64, position: u64, now_ms: u64, before: Option<&Self>) -> Self {
@@ -180,7 +180,7 @@ mod tests {
 
         let mut log = Stored::default();
         log.add(rumor, Now { boot_ms: 0, wall_ms: 900_000 });
-        let place = Place::Rumors { topics: None, cursor: Cursor::default() };
+        let place = Place::Rumors { topics: None, cursor: Box::default() };
         assert_eq!(place.lag(&log, &MessageLog::default()).since_ms, Some(900_000));
     }
 

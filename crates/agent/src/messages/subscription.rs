@@ -5,7 +5,7 @@ mod gaps;
 mod start;
 mod values;
 
-use super::rumor_log::{Entry, Now, RumorLog, Run, Stored, time_of, with_stamp};
+use super::rumor_log::{Entry, Interest, Now, RumorLog, Run, Stored, time_of, with_stamp};
 use end::End;
 use futures_util::{Stream, StreamExt as _, stream};
 use gaps::{Gaps, Withheld};
@@ -61,8 +61,14 @@ pub(crate) async fn listen(
     }
 
     let wants_earlier = request.start.is_some() || request.once;
-    let log = if wants_earlier { log.open_caught_up().await } else { log.open().await };
-    let mut subscription = Subscription::new(request, &log.borrow(), Now::read())?;
+    let mut log = if wants_earlier { log.open_caught_up().await } else { log.open().await };
+    let mut subscription = Subscription::new(request.clone(), &log.borrow(), Now::read())?;
+
+    // The end of a call has to include the messages that only other agents remember.
+    if request.once && subscription.is_uncovered {
+        drop(log.wait_for(|it| it.has_ended || !subscription.awaits_survey(it)).await);
+        subscription = Subscription::new(request, &log.borrow(), Now::read())?;
+    }
 
     // The agent may stop before it has caught up, to return to its previous group. The client then calls again.
     subscription.is_complete = wants_earlier && log.borrow().has_ended;
@@ -154,6 +160,10 @@ struct Subscription {
     tracking: Option<Tracking>,
     /// Whether the subscriber is still getting the rumors from the time when it was away.
     is_resuming: bool,
+    /// Whether messages of that time may be gone without a trace, and the subscriber has not heard that yet.
+    is_uncovered: bool,
+    /// The subscriber wants no messages from before this time on the boot clock.
+    began_ms: Option<i64>,
     /// The gaps for the next event, and those that may be older than the subscription.
     gaps: Gaps,
     withheld: Option<Withheld>,
@@ -209,7 +219,8 @@ impl Subscription {
 
         let tracking = (values && tracks_values).then(|| Tracking::new(&mut cursor, log));
         let end = once.then(|| End::new(&end, &cursor, log)).transpose()?;
-        let lacks_some = |it: &Period| !log.is_whole(it.since(), topics.as_ref(), now.boot_ms);
+        let interest = Interest { topics: topics.as_ref(), has_values: values };
+        let lacks_some = |it: &Period| !log.is_whole(it.since(), interest, now.boot_ms);
         let event = v1::ListenEvent {
             is_incomplete: wants_earlier && period.as_ref().is_some_and(lacks_some),
             end: end.as_ref().map(End::encode).unwrap_or_default(),
@@ -224,6 +235,8 @@ impl Subscription {
             is_fifo: fifo,
             batch: batch.max(1).into(),
             takes_blocks: blocks,
+            is_uncovered: is_resuming && !log.continuity.covers(&cursor),
+            began_ms: gaps::beginning(&cursor, log, now),
             cursor,
             backlog,
             unwanted,
@@ -241,6 +254,11 @@ impl Subscription {
 
     /// Examines further entries. Returns an event if there is something to report.
     fn step(&mut self, log: &Stored, now_ms: u64) -> Option<v1::ListenEvent> {
+        if self.awaits_survey(log) {
+            return None;
+        }
+        self.is_uncovered = self.is_uncovered && !log.continuity.covers(&self.cursor);
+
         let has_lost_more = self.losses != Some(log.losses);
         let is_behind = self.next < log.first || !self.backlog.is_empty();
         if has_lost_more || (is_behind && self.dropped != log.dropped) {
@@ -263,6 +281,7 @@ impl Subscription {
         if !self.has_entries(log) {
             self.on_end_of_log(log);
         }
+        self.check_continuity(log);
         self.is_complete = self.end.is_some() && !self.has_work(log) && self.waiting.is_empty();
 
         let is_due = self.has_moved && now_ms >= self.reported_ms + PROGRESS_MS;
@@ -298,7 +317,9 @@ impl Subscription {
 
     /// Whether the next step can make progress without a change of the log.
     fn has_work(&self, log: &Stored) -> bool {
-        self.has_entries(log) || self.has_new_values(log) || self.can_compare_values(log)
+        let has_news =
+            self.has_entries(log) || self.has_new_values(log) || self.can_compare_values(log);
+        has_news && !self.awaits_survey(log)
     }
 
     fn has_entries(&self, log: &Stored) -> bool {

@@ -18,7 +18,9 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Jobs" => Need::Jobs,
         "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Init" | "Force" | "Join"
         | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock" | "Decline"
-        | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" => Need::Nothing,
+        | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" | "Summary" => {
+            Need::Nothing
+        }
         _ => return None,
     })
 }
@@ -39,6 +41,7 @@ pub(super) fn is_for_agents(call: &str) -> bool {
             | "WithdrawRun"
             | "SentIds"
             | "ChangeValue"
+            | "Summary"
     )
 }
 

@@ -605,6 +605,10 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(ids.all()))
     }
 
+    async fn summary(&self, _: Request<v1::SummaryRequest>) -> Reply<v1::SummaryResponse> {
+        Ok(Response::new(self.calls.messages.rumors.summary().await))
+    }
+
     async fn last_view(&self, _: Request<v1::LastViewRequest>) -> Reply<v1::LastViewResponse> {
         Ok(Response::new(recovery::describe(&self.calls.node).await))
     }

@@ -27,7 +27,7 @@ use replacements::Replacements;
 use retries::Retries;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
-    link::{Link, Patience, Policy},
+    link::{Link, Patience},
     streams::{BATCH_MAX, Place, Position, order, rumors},
 };
 use roundelay_program::{Shutdown, output::Output};
@@ -240,14 +240,16 @@ impl<'a> Command<'a> {
         let state_dir = self.receive.state_dir()?;
         let mut link = open_link(&self.call.client.target, self.patience, output).await?;
         let Some(name) = &self.receive.name else { return Ok((link, None)) };
-        let agent = link.repeat(Policy::Prompt, Link::status).await?.node;
         // `members` has no named subscriptions.
         let subject = match self.source {
             Source::Rumors(args) => subscription(args).subject(),
             Source::Order(_) | Source::Members => order::SUBJECT.into(),
         };
-        let place = Place::open(state_dir.as_deref(), &agent, name, &subject)?;
-        if place.saved.is_none() {
+        let place = Place::find(&mut link, state_dir, name.clone(), subject).await?;
+        if let Some(agent) = &place.predecessor {
+            let note = format!("the subscription {name} continues with its progress at {agent}");
+            output.stderr_line(note).await;
+        } else if place.saved.is_none() {
             let note = format!(
                 "new subscription {name}; its progress is kept in {}",
                 place.path.display()

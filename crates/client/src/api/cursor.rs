@@ -32,6 +32,11 @@ pub struct Cursor {
     /// The passed rumors that were skipped as second copies, by their first sequence number. They do not stand for
     /// their message if the subscriber rewinds that.
     pub copies: BTreeSet<(InstanceId, u64)>,
+    /// Some instances of agents from the time of this cursor. The next agent has to know of all messages since one of
+    /// them, or the subscriber may have missed some. Cursors of version 0.1 have none.
+    pub agents: Vec<InstanceId>,
+    /// The agent at which the subscriber has begun, and the time on its clock, in milliseconds since 1970.
+    pub began: Option<(InstanceId, u64)>,
 }
 
 /// Identifies a rumor in a [`Cursor`].
@@ -63,6 +68,7 @@ impl Cursor {
 
         let values = to_pairs(&encoded.values)?.collect();
         let copies = to_pairs(&encoded.copies)?.map(|(sequence, it)| (InstanceId(it), sequence));
+        let began = to_pairs(&encoded.began)?.next().map(|(ms, it)| (InstanceId(it), ms));
 
         Some(Self {
             passed,
@@ -71,6 +77,8 @@ impl Cursor {
             topics: encoded.topics,
             since_ms: encoded.since_ms,
             copies: copies.collect(),
+            agents: encoded.agents.iter().map(|it| to_instance(it)).collect::<Option<_>>()?,
+            began,
         })
     }
 
@@ -91,6 +99,8 @@ impl Cursor {
             topics: self.topics.clone(),
             since_ms: self.since_ms,
             copies: copies.collect(),
+            agents: self.agents.iter().copied().map(instance_bytes).collect(),
+            began: self.began.iter().flat_map(|(agent, ms)| to_words(*ms, agent.0)).collect(),
         }
         .encode(&mut bytes)
         .expect("a vector has no limit");
@@ -169,6 +179,11 @@ struct Encoded {
     copies: Vec<u64>,
     #[prost(string, repeated, tag = "6")]
     topics: Vec<String>,
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    agents: Vec<Bytes>,
+    /// The time, and the halves of the instance.
+    #[prost(fixed64, repeated, tag = "8")]
+    began: Vec<u64>,
 }
 
 #[derive(Message)]
@@ -202,6 +217,8 @@ mod tests {
         let horizon = (random.below(2) == 0).then(|| InstanceId(random.number().into()));
         let since_ms = (random.below(2) == 0).then(|| random.number());
         let mut cursor = Cursor { horizon, since_ms, ..Cursor::default() };
+        cursor.agents.extend(horizon);
+        cursor.began = horizon.zip(since_ms);
         cursor.copies.insert((InstanceId(u128::MAX - 1), random.number()));
         cursor.note_value("config", u128::from(random.number()) << random.below(65));
         for _ in 0..random.below(8) {

@@ -1656,7 +1656,8 @@ pub struct ListenEvent {
 /// Messages that the subscriber has not received and that are no longer stored. They may be on its topics.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Gap {
-    /// Name of the node that published them.
+    /// Name of the node that published them. Empty if agents have restarted, and this one cannot tell whether messages
+    /// are missing, or how many. The count is then 1.
     #[prost(string, tag = "1")]
     pub origin: ::prost::alloc::string::String,
     /// Upper limit of their number: messages on other topics may count, and a large message counts once per 60 KiB.
@@ -1902,6 +1903,14 @@ pub struct Draining {
     /// Time until it stops their commands, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub left_ms: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SummaryRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SummaryResponse {
+    /// Opaque.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub summary: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SentIdsRequest {}
@@ -3303,6 +3312,31 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SentIds"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says which published messages are gone, so that another agent can tell its subscribers what they have missed.
+        pub async fn summary(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SummaryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SummaryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Summary",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Summary"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Changes a value for an observer, which then publishes it.
         pub async fn change_value(
             &mut self,
@@ -3699,6 +3733,11 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::SentIdsRequest>,
         ) -> std::result::Result<tonic::Response<super::SentIdsResponse>, tonic::Status>;
+        /// Says which published messages are gone, so that another agent can tell its subscribers what they have missed.
+        async fn summary(
+            &self,
+            request: tonic::Request<super::SummaryRequest>,
+        ) -> std::result::Result<tonic::Response<super::SummaryResponse>, tonic::Status>;
         /// Changes a value for an observer, which then publishes it.
         async fn change_value(
             &self,
@@ -5767,6 +5806,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SentIdsSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Summary" => {
+                    #[allow(non_camel_case_types)]
+                    struct SummarySvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::SummaryRequest>
+                    for SummarySvc<T> {
+                        type Response = super::SummaryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SummaryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::summary(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SummarySvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

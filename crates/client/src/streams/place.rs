@@ -5,26 +5,34 @@ use super::{
     journal::{Journal, if_found},
     ledger::Ledger,
     position::decode,
+    predecessor::{self, Candidate, Contact},
 };
 use crate::{
     api::v1,
     connection::Misconfigured,
     explanation::Explanation,
-    link::RETRY_DELAY,
+    link::{Link, Policy, RETRY_DELAY},
     state_dir::{self, file_name},
 };
 use anyhow::Context as _;
-use roundelay::file::{self, Staged};
+use roundelay::{
+    file::{self, Staged},
+    host::thread::spawn_blocking,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
     fs::{self, File, TryLockError},
+    io::ErrorKind,
+    mem::take,
     path::{Path, PathBuf},
 };
 use tokio::{sync::watch, time::sleep};
 
 /// The longest name of a subscription, in bytes.
 const NAME_BYTES_MAX: usize = 64;
+/// The extension of a place whose progress has gone to another agent.
+const MOVED: &str = "moved";
 
 /// The place of a subscription, which only this process uses.
 #[derive(Debug)]
@@ -32,7 +40,10 @@ pub struct Place {
     pub path: PathBuf,
     /// The position at the start. None for a new subscription.
     pub saved: Option<Position>,
+    /// The replaced agent whose progress this place has just taken over.
+    pub predecessor: Option<String>,
     subject: String,
+    contact: Option<Contact>,
     pub(super) name: String,
     /// The position that was saved last, without its values.
     pub(super) committed: watch::Sender<Option<Position>>,
@@ -62,11 +73,37 @@ struct Record {
     /// The command and its topic. The cursor skips other topics, so it must not be used for them.
     subject: String,
     position: Position,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    contact: Option<Contact>,
 }
 
 impl Place {
+    /// Opens the place at the agent of a link. A new one takes over the progress at an agent that was replaced.
+    pub async fn find(
+        link: &mut Link,
+        dir: Option<PathBuf>,
+        name: String,
+        subject: String,
+    ) -> anyhow::Result<Self> {
+        let status = link.repeat(Policy::Prompt, Link::local_status).await?;
+        let contact = Some(Contact::of(link, &status));
+
+        let open = move || {
+            let place = Self::open(dir.as_deref(), &status.node, &name, &subject)?;
+            let candidates = if place.saved.is_none() { place.candidates() } else { Vec::new() };
+            anyhow::Ok((place, candidates))
+        };
+        let (mut place, candidates) = spawn_blocking(open).await??;
+        place.contact = contact;
+
+        match Box::pin(predecessor::choose(link, candidates, &place.path)).await? {
+            Some(chosen) => spawn_blocking(move || place.take_over(chosen).map(|()| place)).await?,
+            None => Ok(place.unless_moved()?),
+        }
+    }
+
     /// Each agent has a directory of its own, because machines may share a home directory.
-    pub fn open(
+    fn open(
         dir: Option<&Path>,
         agent: &str,
         name: &str,
@@ -88,7 +125,10 @@ impl Place {
             Misconfigured(reason.caused_by(error))
         })?;
 
-        let path = dir.join(format!("{}.json", file_name(name)));
+        Self::open_file(dir.join(format!("{}.json", file_name(name))), name, subject)
+    }
+
+    fn open_file(path: PathBuf, name: &str, subject: &str) -> Result<Self, Misconfigured> {
         let shown = path.display();
         let unusable = |error: std::io::Error| {
             let reason = format!("cannot use {shown}: {error}; check its permissions");
@@ -119,7 +159,7 @@ impl Place {
             )));
         }
 
-        let saved = record.map(|record| record.position);
+        let (saved, contact) = record.map_or((None, None), |it| (Some(it.position), it.contact));
         let ledger = match &saved {
             Some(Position::Cursor(cursor)) => {
                 Ledger::take_from(&mut decode(cursor).map_err(damaged)?)
@@ -129,7 +169,9 @@ impl Place {
         Ok(Self {
             path,
             saved,
+            predecessor: None,
             subject: subject.to_owned(),
+            contact,
             name: name.to_owned(),
             committed: watch::Sender::default(),
             skipped: watch::Sender::default(),
@@ -212,6 +254,73 @@ impl Place {
         Ok(())
     }
 
+    /// Returns the places of this name and subject at other agents. A damaged one may be among them.
+    fn candidates(&self) -> Vec<Candidate> {
+        let agents = self.path.ancestors().nth(2).and_then(|dir| fs::read_dir(dir).ok());
+        let candidate = |agent: fs::DirEntry| {
+            let path = agent.path().join(self.path.file_name()?);
+            let record = match fs::read(&path).map_err(|error| error.kind()) {
+                // The files of other users are private.
+                Err(
+                    ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied,
+                ) => {
+                    return None;
+                }
+                content => content.ok().and_then(|it| serde_json::from_slice::<Record>(&it).ok()),
+            };
+
+            let fits = record.as_ref().is_none_or(|it| it.subject == self.subject);
+            let agent = agent.file_name().to_string_lossy().into_owned();
+            fits.then(|| Candidate { agent, path, contact: record.and_then(|it| it.contact) })
+        };
+
+        let mut all: Vec<_> =
+            agents.into_iter().flatten().flatten().filter_map(candidate).collect();
+        all.sort_by(|one, other| one.agent.cmp(&other.agent));
+        all
+    }
+
+    /// Moves the progress here. The former file stays under another name, in case its agent returns with a reader of its own.
+    fn take_over(&mut self, Candidate { agent, path, .. }: Candidate) -> anyhow::Result<()> {
+        let mut former = Self::open_file(path, &self.name, &self.subject)?;
+        let failure = format!("cannot move {}", former.path.display());
+
+        let handlers = if_found(File::open(former.path.with_extension("handlers")));
+        if handlers.context(failure.clone())?.is_some_and(|it| it.try_lock().is_err()) {
+            let reason = "are still running; try again when they have ended";
+            return Err(Misconfigured::new(format!("handlers of {} {reason}", self.name)).into());
+        }
+
+        let position = former.saved.take().context(failure.clone())?;
+        former.apply(former.replacement(position.clone())?)?;
+        self.apply(self.replacement(position.clone())?)?;
+
+        file::rename(&former.path, &former.path.with_extension(MOVED))
+            .and_then(|()| if_found(fs::remove_file(self.path.with_extension(MOVED))))
+            .context(failure)?;
+
+        self.saved = Some(position);
+        self.ledger = take(&mut former.ledger);
+        self.predecessor = Some(agent);
+        Ok(())
+    }
+
+    /// Refuses to start anew if a reader at another agent has taken the progress.
+    fn unless_moved(self) -> Result<Self, Misconfigured> {
+        let moved = self.path.with_extension(MOVED);
+        if self.saved.is_some() || !moved.exists() {
+            return Ok(self);
+        }
+
+        Err(Misconfigured::new(format!(
+            "a reader at another agent has taken over the subscription {}; to continue here from where it was then, \
+             rename {} to {}, or remove that file to start anew",
+            self.name,
+            moved.display(),
+            self.path.display()
+        )))
+    }
+
     fn note_change(&mut self, rumor: &v1::Rumor) {
         if !rumor.version.is_empty() {
             self.changed.insert(rumor.topic.clone());
@@ -219,7 +328,9 @@ impl Place {
     }
 
     fn replacement(&self, position: Position) -> anyhow::Result<Change> {
-        let content = serde_json::to_vec(&Record { subject: self.subject.clone(), position })?;
+        let record =
+            Record { subject: self.subject.clone(), position, contact: self.contact.clone() };
+        let content = serde_json::to_vec(&record)?;
         let staged = Staged::private(self.path.with_extension("new"), &self.path, &content);
         Ok(Change::Replace(staged.with_context(|| self.failure())?, content))
     }
@@ -333,6 +444,28 @@ mod tests {
     }
 
     #[test]
+    fn agent_whose_progress_was_taken_over_does_not_start_anew() {
+        let dir = env::temp_dir().join(format!("roundelay-place-{}", random_id()));
+        let open = |agent, subject| Place::open(Some(&dir), agent, "app", subject).unwrap();
+        let position = Position::Cursor(Cursor::default().encode());
+
+        for (agent, subject) in [("web1", "subscribe"), ("web2", "subscribe 'other'")] {
+            let mut place = open(agent, subject);
+            let update = place.stage(position.clone()).unwrap();
+            place.commit(update).unwrap();
+        }
+
+        let mut successor = open("web3", "subscribe");
+        let [candidate] = successor.candidates().try_into().unwrap();
+        successor.take_over(candidate).unwrap();
+        drop(successor);
+
+        assert_eq!(open("web3", "subscribe").saved, Some(position));
+        assert!(open("web1", "subscribe").unless_moved().is_err());
+        fs::remove_dir_all(&dir).unwrap();
+    }
+
+    #[test]
     fn fuzz_places_survive_encoding() {
         check(2_000, |random| {
             let position = match random.below(2) {
@@ -347,6 +480,7 @@ mod tests {
             let record = Record {
                 subject: random.text(6, &["subscribe", " ", "'", "\"", "\\", "ü", "\n"]),
                 position,
+                contact: None,
             };
             let decode = |bytes: &[u8]| serde_json::from_slice::<Record>(bytes).ok();
             let encode = |record: &Record| serde_json::to_vec(record).unwrap();

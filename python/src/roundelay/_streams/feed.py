@@ -10,6 +10,7 @@ from .._errors import NoAgent, StreamClosed
 from .._io import loop, runners
 from .._io.steps import Steps
 from .._waits import Awaited, Wait
+from . import predecessor
 from .inbox import Inbox, T
 from .link import Link
 from .place import Naming, Place, Stored
@@ -116,14 +117,31 @@ class Feed(Generic[T]):
 
     def _read(self) -> Steps[None]:
         if self._naming and not self.inbox.bookmark:
-            status = yield from self._link.status()
-            place = Place(self._naming, status.node, self._source.subject)
+            place = yield from self._find_place(self._naming)
             self.inbox.keep_in(place, self._naming.name)
             if place.saved is not None:
                 self._source.resume(place.saved)
             yield from self._await_handlers(place)
 
         yield from self._source.read(self._link, self.inbox)
+
+    def _find_place(self, naming: Naming) -> Steps[Place]:
+        """Opens the place at the agent. A new one takes over the progress at an agent that was replaced."""
+        status = yield from self._link.status()
+        place = Place(naming.path_at(status.node), naming.name, self._source.subject)
+        place.contact = predecessor.contact_of(self._link, status)
+        if place.saved is not None:
+            return place
+
+        try:
+            if chosen := (yield from predecessor.choose(self._link, place.candidates(), place.path)):
+                place.take_over(chosen)
+            else:
+                place.check_not_moved()
+        except BaseException:
+            place.close()
+            raise
+        return place
 
     def _await_handlers(self, place: Place) -> Steps[None]:
         if place.has_handlers():

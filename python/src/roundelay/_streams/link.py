@@ -67,6 +67,9 @@ class Link:
         """Returns the status. For a local one, an observer does not wait for its member."""
         return _api.start(self._connection, "Status", {"local": is_local}, ANSWER_TIMEOUT).result()
 
+    def members(self) -> Steps[_api.Proto]:
+        return _api.start(self._connection, "Members", {}, ANSWER_TIMEOUT).result()
+
     def confirm(self) -> None:
         """Ends an outage, because the agent has answered."""
         if self.outage:

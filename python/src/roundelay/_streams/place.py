@@ -6,6 +6,7 @@ import json
 import os
 import time
 import weakref
+from contextlib import closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, TypeAlias
@@ -34,6 +35,34 @@ class Naming:
     name: str
     state_dir: Path
 
+    def path_at(self, agent: str) -> Path:
+        # Each agent has a directory of its own, because machines may share a home directory.
+        return self.state_dir / "subscriptions" / file_name(agent) / f"{file_name(self.name)}.json"
+
+
+@dataclass(frozen=True)
+class Contact:
+    """Says how a reader has reached its agent."""
+
+    address: str
+    #: The first group in the history of the agent's group, or 0 if that is unknown.
+    origin: int
+
+    def is_unrelated_to(self, other: "Contact") -> bool:
+        are_known = self.origin != 0 and other.origin != 0
+        return are_known and self.origin != other.origin and self.address != other.address
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """The progress of the same name and subject at another agent."""
+
+    #: The name of that agent, as that of its directory.
+    agent: str
+    path: Path
+    #: Places of version 0.1 lack this.
+    contact: Contact | None
+
 
 def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming | None:
     if name is None:
@@ -55,13 +84,13 @@ def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming
 class Place:
     """The place of a subscription, which only this object uses until it is closed."""
 
-    def __init__(self, naming: Naming, agent: str, subject: str) -> None:
-        # Each agent has a directory of its own, because machines may share a home directory.
-        directory = naming.state_dir / "subscriptions" / _file_name(agent)
-        self._path = directory / f"{_file_name(naming.name)}.json"
-        self._name = naming.name
+    def __init__(self, path: Path, name: str, subject: str) -> None:
+        directory = path.parent
+        self.path = path
+        self.contact: Contact | None = None
+        self._name = name
         self._subject = subject
-        self._journal_path = self._path.with_suffix(".journal")
+        self._journal_path = self.path.with_suffix(".journal")
         self._journal: Journal | None = None
         self._saved_at = 0.0
         #: Whether the file needs no journal.
@@ -70,7 +99,7 @@ class Place:
         try:
             directory.mkdir(parents=True, exist_ok=True)
             sync_directory(directory.parent)
-            self._lock = open(self._path.with_suffix(".lock"), "wb", 0, opener=private)  # noqa: SIM115
+            self._lock = open(self.path.with_suffix(".lock"), "wb", 0, opener=private)  # noqa: SIM115
         except OSError as error:
             raise self._unusable(error) from None
 
@@ -115,10 +144,60 @@ class Place:
         if self.progress.unwritten:
             self._append()
 
+    def candidates(self) -> list[Candidate]:
+        """Returns the places of this name and subject at other agents. A damaged one may be among them."""
+        try:
+            agents = sorted(self.path.parent.parent.iterdir())
+        except OSError:
+            return []
+
+        found = []
+        for agent in agents:
+            path = agent / self.path.name
+            try:
+                record = json.loads(path.read_bytes())
+                if record["subject"] == self._subject:
+                    found.append(Candidate(agent.name, path, _contact_in(record)))
+            except (FileNotFoundError, NotADirectoryError, PermissionError):
+                # The files of other users are private.
+                continue
+            except (OSError, ValueError, LookupError, TypeError, AttributeError):
+                found.append(Candidate(agent.name, path, None))
+        return found
+
+    def take_over(self, candidate: Candidate) -> None:
+        """Moves the progress here. The former file stays under another name, in case its agent returns."""
+        with closing(Place(candidate.path, self._name, self._subject)) as former:
+            if former.has_handlers():
+                raise Refused(f"handlers of {self._name} are still running; try again when they have ended")
+            if former.saved is None:
+                raise Error(f"cannot move {former.path}")
+
+            former._replace(former.saved)
+            self._replace(former.saved)
+            try:
+                former.path.replace(former.path.with_suffix(".moved"))
+                sync_directory(former.path.parent)
+                self.path.with_suffix(".moved").unlink(missing_ok=True)
+            except OSError as error:
+                raise Error(f"cannot move {former.path}: {error.strerror}") from None
+
+            self.saved = former.saved
+            self.progress = former.progress
+
+    def check_not_moved(self) -> None:
+        """Refuses to start anew if a reader at another agent has taken the progress."""
+        moved = self.path.with_suffix(".moved")
+        if moved.exists():
+            raise Refused(
+                f"a reader at another agent has taken over the subscription {self._name}; to continue here "
+                f"from where it was then, rename {moved} to {self.path}, or remove that file to start anew"
+            )
+
     def has_handlers(self) -> bool:
         """Whether a command of this name was killed, and has left handlers that still run."""
         try:
-            with self._path.with_suffix(".handlers").open("rb") as handlers:
+            with self.path.with_suffix(".handlers").open("rb") as handlers:
                 fcntl.flock(handlers, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return True
@@ -143,19 +222,20 @@ class Place:
 
     def _replace(self, position: Stored) -> None:
         """Replaces the file. After a crash, it has either the old or the new content."""
-        content = json.dumps({"subject": self._subject, "position": _encode(position)}).encode()
-        temporary = self._path.with_suffix(".new")
+        contact = {"contact": asdict(self.contact)} if self.contact else {}
+        content = json.dumps({"subject": self._subject, "position": _encode(position)} | contact).encode()
+        temporary = self.path.with_suffix(".new")
 
         try:
             with open(temporary, "wb", opener=private) as file:
                 file.write(content)
                 file.flush()
                 os.fsync(file.fileno())
-            temporary.replace(self._path)
-            sync_directory(self._path.parent)
+            temporary.replace(self.path)
+            sync_directory(self.path.parent)
             self._journal_path.unlink(missing_ok=True)
         except OSError as error:
-            raise Error(f"cannot write {self._path}: {error.strerror}") from None
+            raise Error(f"cannot write {self.path}: {error.strerror}") from None
 
         self._journal = Journal(self._journal_path, content)
         self.progress.unwritten = {}
@@ -165,7 +245,7 @@ class Place:
         """Locks the place, and reads it."""
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            content = self._path.read_bytes()
+            content = self.path.read_bytes()
         except BlockingIOError:
             raise Refused(
                 f"another stream or process uses the subscription {self._name}; stop it, or choose "
@@ -179,6 +259,7 @@ class Place:
         try:
             record = json.loads(content)
             subject = record["subject"]
+            self.contact = _contact_in(record)
             position = _decode(record["position"])
             if isinstance(position, bytes):
                 position = Journal(self._journal_path, content).replay(position)
@@ -186,20 +267,20 @@ class Place:
             raise self._unusable(error) from None
         except (ValueError, LookupError, TypeError, AttributeError):
             raise Refused(
-                f"{self._path} is damaged; restore it, or remove it if the subscription may start anew"
+                f"{self.path} is damaged; restore it, or remove it if the subscription may start anew"
             ) from None
 
         # A cursor skips the messages on other topics, so it must not be used for them.
         if subject != self._subject:
             raise Refused(
                 f"the name {self._name} belongs to `roundelay {subject}`; choose another name, or remove "
-                f"{self._path} if that subscription is no longer needed"
+                f"{self.path} if that subscription is no longer needed"
             )
         return position
 
     def _unusable(self, error: OSError) -> Refused:
         return Refused(
-            f"cannot use {self._path}: {error.strerror}; check its permissions, or choose another state_dir"
+            f"cannot use {self.path}: {error.strerror}; check its permissions, or choose another state_dir"
         )
 
 
@@ -221,7 +302,7 @@ def _first_absolute(variable: str) -> Path | None:
     return next((path for path in paths if path.is_absolute()), None)
 
 
-def _file_name(name: str) -> str:
+def file_name(name: str) -> str:
     """Escapes the characters that have a meaning in a path."""
     name = name.replace("%", "%25").replace("/", "%2F")
     return f"%2E{name[1:]}" if name.startswith(".") else name
@@ -248,6 +329,11 @@ def _decode(stored: dict[str, Any]) -> Stored:
     if mark := order.get("landmark"):
         fingerprint = Fingerprint(_number(mark["position"]), _number(mark["checksum"]))
     return OrderPosition(group, _number(order["next"]), fingerprint)
+
+
+def _contact_in(record: dict[str, Any]) -> Contact | None:
+    contact = record.get("contact")
+    return Contact(str(contact["address"]), _number(contact["origin"])) if contact else None
 
 
 def _number(value: object) -> int:

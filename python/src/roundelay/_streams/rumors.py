@@ -30,6 +30,10 @@ KEPT = (
     "version 0.1.2 has saved them without their topics; compare them with values()"
 )
 MISSING = "up to %d messages are missing: published by %s on this or another topic, and no longer stored"
+UNKNOWN_GAP = (
+    "messages may be missing: agents have restarted, and this one cannot tell which messages were published "
+    "since the reader's last one"
+)
 INCOMPLETE = "messages of this period may be missing: the agent no longer stores all of them"
 
 _log = logging.getLogger("roundelay")
@@ -203,7 +207,10 @@ class Rumors:
 
     def _note_gap(self, gap: _api.Proto) -> None:
         # No further message may come that could carry the number.
-        _log.warning(MISSING, gap.count, gap.origin)
+        if gap.origin:
+            _log.warning(MISSING, gap.count, gap.origin)
+        else:
+            _log.warning(UNKNOWN_GAP)
         self._missed += gap.count
 
     def _convert(self, rumor: _api.Proto) -> Rumor:

@@ -61,6 +61,31 @@ fn missed_message_of_a_running_agent_fails() {
 }
 
 #[test]
+fn unknown_gap_after_a_single_restart_fails() {
+    let gossip = published();
+    gossip.judge.record("n1", Fact::Crashed);
+
+    gossip.check_missed("messages may be missing");
+    gossip.judge.expect_violation("messages may be missing");
+}
+
+#[test]
+fn subscriber_is_owed_a_notice_once_all_agents_have_ended() {
+    let gossip = Gossip::new(Rc::new(Judge::new(true)), Kind::Message, Setup::of(2));
+    let fleet = &mut Fleet::new(Setup::of(2), Dice::new(0));
+    for machine in ["n0", "n1"] {
+        gossip.judge.record(machine, Fact::Started);
+    }
+    fleet.wait(secs(1));
+    gossip.begin("n0");
+
+    for (machine, expected) in [("n0", false), ("n1", true)] {
+        gossip.judge.record(machine, Fact::Crashed);
+        assert_eq!(gossip.is_before_end_of_all(&gossip.writes.borrow()[0]), expected);
+    }
+}
+
+#[test]
 fn audit_fails_without_a_confirmed_write() {
     let setup = Setup::of(1);
     let mut fleet = Fleet::new(setup, Dice::new(0));

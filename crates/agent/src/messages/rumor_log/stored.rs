@@ -1,9 +1,10 @@
 //! The content of the rumor log, and its limits.
 
 use super::{
+    continuity::Continuity,
     copies::{Copies, Place},
     entry::{AGE_MAX, Entry, Now, Origin, StoredBlock, ms_before, time_of},
-    history::{History, SequenceSets, Since, Undated},
+    history::{History, Interest, SequenceSets, Since, Undated},
     run::Run,
 };
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use roundelay::{
     InstanceId, MessageId, RUMOR_BYTES_MAX, Rumor, Topic, core::values::Table,
     host::limits::published_bytes, values::Value,
 };
-use roundelay_client::api::v1::{self, listen_request::Topics};
+use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
@@ -46,7 +47,8 @@ pub(crate) struct Stored {
     pub(crate) streams: BTreeMap<InstanceId, Stream>,
     /// Grows when rumors are gone that never had an entry.
     pub(crate) losses: u64,
-    history: History,
+    pub(super) history: History,
+    pub(crate) continuity: Continuity,
     /// The start of the agent on the boot clock.
     pub(super) started_ms: u64,
     copies: Copies,
@@ -71,6 +73,9 @@ pub(crate) struct Stream {
     /// The sequence numbers that have an entry or are gone.
     pub(crate) known: RangeSet<u64>,
     pub(crate) gone: RangeSet<u64>,
+    /// Those of the gone ones that the agent knows only from a summary, and the latest time of their publication.
+    pub(crate) recalled: RangeSet<u64>,
+    pub(crate) recalled_ms: i64,
     /// The first sequence number that is known to be published after the start of the agent.
     first_recent: u64,
 }
@@ -136,6 +141,11 @@ impl Stored {
             payload,
         };
         stream.known.insert(block.sequences());
+        // An agent that was out of reach may still have had a message that a summary lists.
+        if stream.recalled.overlaps(&block.sequences()) {
+            stream.recalled.remove(block.sequences());
+            stream.gone.remove(block.sequences());
+        }
         if is_recent {
             stream.first_recent = stream.first_recent.min(sequence);
         }
@@ -192,14 +202,14 @@ impl Stored {
         run.first.stamp().id.is_some_and(|id| self.copies.has_any(id, run.count))
     }
 
-    /// Returns the messages that are gone since the beginning of a reader, and that may be on its topics.
+    /// Returns the messages that are gone since the beginning of a reader, and that may concern it.
     pub(crate) fn lost(
         &self,
         since: Since<'_>,
-        topics: Option<&Topics>,
+        interest: Interest<'_>,
         undated: Undated,
     ) -> SequenceSets {
-        let mut lost = self.history.since(since, topics, undated);
+        let mut lost = self.history.since(since, interest, undated);
 
         // The history may have joined ranges across messages that are still stored.
         lost.retain(|instance, ranges| {
@@ -209,9 +219,9 @@ impl Stored {
         lost
     }
 
-    /// Whether the log has all messages on these topics since the beginning of a reader, as far as the agent knows of them.
-    pub(crate) fn is_whole(&self, since: Since<'_>, topics: Option<&Topics>, now_ms: u64) -> bool {
-        let lacks = |undated| !self.lost(since, topics, undated).is_empty();
+    /// Whether the log has all messages for a reader since its beginning, as far as the agent knows of them.
+    pub(crate) fn is_whole(&self, since: Since<'_>, interest: Interest<'_>, now_ms: u64) -> bool {
+        let lacks = |undated| !self.lost(since, interest, undated).is_empty();
 
         // The other agents have dropped an undated message for its age, or to make room for newer ones. In the second
         // case, those fill their stores but for the size of that message, and this agent has fetched them.
@@ -254,6 +264,17 @@ impl Stored {
         let mut firsts = self.runs().map(|run| run.first);
         let later = firsts.find(|it| it.instance() == instance && it.sequence() >= sequence);
         later.map_or(now.boot_ms.cast_signed(), |it| it.block.published_ms())
+    }
+
+    /// Whether the agent is about to learn more of the time before its start.
+    pub(crate) fn is_surveying(&self) -> bool {
+        let survey = self.continuity.survey;
+        let is_due = match self.catch_up {
+            v1::CatchUp::Running => !survey.is_over,
+            v1::CatchUp::Complete => survey.has_asked < Some(self.is_current),
+            v1::CatchUp::Overdue => false,
+        };
+        survey.is_early || is_due
     }
 
     /// Whether an entry may have waited for a frozen agent.
@@ -308,11 +329,15 @@ impl Stored {
         let instance = block.origin.instance;
         if let Some(stream) = self.streams.get_mut(&instance) {
             stream.gone.insert(block.sequences());
-            self.history.note(&block.topic, instance, block.sequences(), block.published_ms());
+            self.history.note(block);
         }
     }
 
-    fn stream(&mut self, instance: InstanceId, name: impl FnOnce() -> String) -> &mut Stream {
+    pub(super) fn stream(
+        &mut self,
+        instance: InstanceId,
+        name: impl FnOnce() -> String,
+    ) -> &mut Stream {
         if self.streams.len() >= STREAMS_MAX && !self.streams.contains_key(&instance) {
             let expired = self.streams.extract_if(.., |_, stream| stream.is_expired()).next();
             if let Some((instance, _)) = expired {
@@ -324,6 +349,8 @@ impl Stored {
             origin: Arc::new(Origin { name: name(), instance }),
             known: RangeSet::new(),
             gone: RangeSet::new(),
+            recalled: RangeSet::new(),
+            recalled_ms: i64::MIN,
             first_recent: u64::MAX,
         })
     }

@@ -1,13 +1,15 @@
 //! Tells a subscriber of the messages that it can no longer get.
 
 use super::{Subscription, start::Period};
-use crate::messages::rumor_log::{SequenceSets, Since, Stored, Undated};
+use crate::messages::rumor_log::{
+    AGE_MAX, Interest, Now, SequenceSets, Since, Stored, Undated, ms_before, without,
+};
 use bytes::Bytes;
-use rangemap::RangeSet;
 use roundelay::InstanceId;
+use roundelay_client::api::cursor::Cursor;
 use std::{collections::BTreeMap, ops::Range};
 
-/// The number of missing sequence numbers, by the name of their origin.
+/// The number of missing sequence numbers, by the name of their origin. An empty name stands for an unknown loss.
 #[derive(Default)]
 pub(super) struct Gaps(pub(super) BTreeMap<String, u64>);
 
@@ -41,7 +43,38 @@ impl Gaps {
     }
 }
 
+/// Returns a time on the boot clock before which a subscriber has certainly not begun.
+pub(super) fn beginning(cursor: &Cursor, log: &Stored, now: Now) -> Option<i64> {
+    let (agent, began_ms) = cursor.began?;
+    let age_ms = now.wall_ms.checked_sub(began_ms)?;
+
+    // Another agent may have had another clock.
+    let margin_ms =
+        if log.continuity.own() == Some(agent) { 0 } else { AGE_MAX.as_millis() as u64 };
+    Some(ms_before(now.boot_ms, age_ms.saturating_add(margin_ms)))
+}
+
 impl Subscription {
+    /// Whether the agent may soon know if the subscriber has missed something. Its messages wait for that answer.
+    pub(super) fn awaits_survey(&self, log: &Stored) -> bool {
+        self.is_uncovered && log.is_surveying() && !log.continuity.covers(&self.cursor)
+    }
+
+    /// Reports if messages may be gone without a trace. An idle subscriber can wait for further agents to return.
+    pub(super) fn check_continuity(&mut self, log: &Stored) {
+        let is_due =
+            log.continuity.survey.is_over || self.end.is_some() || !self.event.rumors.is_empty();
+        if self.is_uncovered && is_due {
+            self.gaps.add_count("", 1);
+            self.is_uncovered = false;
+        }
+
+        if !self.is_uncovered && self.cursor.agents != log.continuity.named() {
+            self.cursor.agents = log.continuity.named().into();
+            self.has_moved = true;
+        }
+    }
+
     /// Passes the rumors that are gone, and reports those that the subscriber may have wanted.
     pub(super) fn find_gaps(&mut self, log: &Stored) {
         self.losses = Some(log.losses);
@@ -50,18 +83,25 @@ impl Subscription {
         let unpassed = self.unpassed_gone(log);
         if !unpassed.is_empty() {
             let since = Since { passed: &self.cursor.passed, ms: None };
-            let lost = log.lost(since, self.topics.as_ref(), Undated::Included);
+            let mut lost = log.lost(since, self.interest(), Undated::Included);
 
             for (instance, gone) in unpassed {
-                let wanted = lost.get(&instance).map(|lost| lost.intersection(&gone).collect());
-                self.note_gap(instance, wanted.unwrap_or_default(), log);
+                let stream = &log.streams[&instance];
+                let mut lost = lost.remove(&instance).unwrap_or_default();
+                // The agent may learn of messages from before the subscriber at any time.
+                if Some(stream.recalled_ms) < self.began_ms {
+                    lost = without(&lost, &stream.recalled);
+                }
+
+                self.note_gap(instance, lost.intersection(&gone).collect(), log);
                 self.passed(instance, log).extend(gone);
             }
         }
 
-        let topics = self.topics.as_ref();
-        let lacks_recent =
-            |it: &mut Withheld| !log.lost(it.period.since(), topics, Undated::Excluded).is_empty();
+        let interest = Interest { topics: self.topics.as_ref(), has_values: self.takes_values() };
+        let lacks_recent = |it: &mut Withheld| {
+            !log.lost(it.period.since(), interest, Undated::Excluded).is_empty()
+        };
         if let Some(withheld) = self.withheld.take_if(lacks_recent) {
             self.report(withheld);
         }
@@ -73,8 +113,7 @@ impl Subscription {
         for (instance, stream) in &log.streams {
             let Some(last) = stream.gone.last() else { continue };
             let passed = self.passed_before(*instance, last.end, log);
-            let mut gone: RangeSet<u64> =
-                stream.gone.iter().flat_map(|it| passed.gaps(it)).collect();
+            let mut gone = without(&stream.gone, passed);
 
             if let Some(end) = &self.end {
                 gone = gone.intersection(end.sequences_of(*instance)).collect();
@@ -99,7 +138,7 @@ impl Subscription {
     /// Reports or forgets the withheld gaps, when the agent has all that it can get.
     pub(super) fn settle_gaps(&mut self, log: &Stored) {
         let Some(withheld) = self.withheld.take() else { return };
-        if !log.is_whole(withheld.period.since(), self.topics.as_ref(), self.started_ms) {
+        if !log.is_whole(withheld.period.since(), self.interest(), self.started_ms) {
             self.report(withheld);
         }
     }
@@ -129,6 +168,14 @@ impl Subscription {
         let missed = passed.gaps(&sequences).collect();
         passed.insert(sequences);
         missed
+    }
+
+    fn interest(&self) -> Interest<'_> {
+        Interest { topics: self.topics.as_ref(), has_values: self.takes_values() }
+    }
+
+    fn takes_values(&self) -> bool {
+        self.last_change.is_some()
     }
 
     fn report(&mut self, withheld: Withheld) {

@@ -81,6 +81,8 @@ pub(super) fn find(
     };
 
     let mut cursor = at_end(&earlier, log);
+    cursor.agents = log.continuity.named().into();
+    cursor.began = log.continuity.own().map(|own| (own, now.wall_ms));
     // The messages that the agent is still fetching are no news, if they are older than all that the subscriber asks for.
     let fetched = earlier.iter().filter_map(|run| run.first.fetched_from_ms());
     cursor.since_ms = (log.catch_up != CatchUp::Complete)
@@ -106,21 +108,22 @@ impl Beginning {
         log: &Stored,
     ) -> Self {
         let wanted = sequences(backlog.iter().copied());
-        let is_among_backlog = |run: &Run<'_>| {
-            let ranges = wanted.get(&run.first.instance());
-            let ends = ranges.and_then(|ranges| ranges.front().zip(ranges.back()));
-            ends.is_some_and(|(first, last)| {
-                let sequence = run.first.sequence();
-                sequence < last.end && (first.start < sequence || !run.first.is_passed_by(&cursor))
-            })
+        let span = |run: &Run<'_>| {
+            let ranges = wanted.get(&run.first.instance())?;
+            Some(ranges.front()?.start..ranges.back()?.end)
         };
+        let others = log.runs().filter(|run| !is_wanted(topics, run.first.topic()));
+        let others = others.filter(|run| span(run).is_some_and(|it| run.first.sequence() < it.end));
 
-        // A subscriber that stops within the backlog may later hear that those entries are missing. So a cursor keeps
+        // A subscriber that stops within the backlog may later hear that the other entries are missing. So a cursor keeps
         // them passed for as long as that costs few ranges.
         let is_scattered = wanted.values().map(VecDeque::len).sum::<usize>() > JUMPS_MAX;
-        let others = log.runs().filter(|run| !is_wanted(topics, run.first.topic()));
-        let others: Vec<_> =
-            if is_scattered { others.filter(is_among_backlog).collect() } else { Vec::new() };
+        let is_within = |run: &Run<'_>| span(run).is_some_and(|it| it.start < run.first.sequence());
+        let (mut others, kept): (Vec<_>, Vec<_>) =
+            others.partition(|run| is_scattered && is_within(run));
+
+        // The subscriber may stop right after its backlog, and must not leave holes between its messages.
+        others.extend(unpassed(kept.into_iter(), &cursor));
 
         for (instance, ranges) in sequences(backlog.iter().chain(&others).copied()) {
             if let Some(passed) = cursor.passed.get_mut(&instance) {

@@ -426,6 +426,31 @@ fn other_topics_within_a_backlog_are_no_gap() {
     }
 }
 
+#[test]
+fn reader_that_stops_after_its_backlog_has_passed_the_other_topics() {
+    let mut log = alternating(100);
+    let mut reader = resume(&log, &subscribe(&log_of(&[]), None, 0));
+    let last = (0..50).map(|_| reader.step(&log, 0).unwrap()).last().unwrap();
+    assert_eq!(last.rumors[0].sequence, 99);
+
+    // The history joins the ranges of the topic across the other one.
+    log.expire(TWO_DAYS);
+    assert_eq!(read(&mut subscribe(&log, Some(Start::Cursor(last.cursor)), 0), &log, 0), "");
+}
+
+#[test]
+fn expired_values_are_a_gap_only_for_a_reader_without_the_table() {
+    let mut log = Stored::default();
+    let away = subscribe(&log, None, 0);
+    (1..=2).for_each(|counter| add_value_rumor(&mut log, counter, counter));
+    add_value(&mut log, 2, Some("x".into()));
+    log.expire(TWO_DAYS);
+
+    assert_eq!(read(&mut resume(&log, &away), &log, 0), "v2");
+    let mut plain = Subscription { last_change: None, ..resume(&log, &away) };
+    assert_eq!(read(&mut plain, &log, 0), "(2 gone)");
+}
+
 /// Messages on `news` and on another topic in turn.
 fn alternating(count: u64) -> Stored {
     let mut log = Stored::default();

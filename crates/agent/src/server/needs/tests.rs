@@ -13,7 +13,7 @@ const COLUMNS: [&str; 8] = [
     "Values Listen Subscribe",
     "Locks Holders Members Deliveries",
     "Jobs",
-    "Status Examine Diagnose LastView SentIds Init Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline",
+    "Status Examine Diagnose LastView SentIds Init Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline Summary",
 ];
 
 /// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.

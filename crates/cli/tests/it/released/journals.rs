@@ -109,7 +109,8 @@ fn jobs_keep_their_definitions_and_gaps() {
 #[test]
 fn subscriber_continues_after_its_journal() {
     with_agents(|sample, group| {
-        let events = json_lines(&group.ok(0, &format!("{SUBSCRIBER} --once")));
+        // The agent was killed, so the subscriber also reports that it may have missed messages.
+        let events = json_lines(&group.run(0, &format!("{SUBSCRIBER} --once")).stdout);
 
         let values = events.iter().filter(|event| event["event"] == "rumor");
         assert_eq!(values.map(|it| &it["topic"]).collect::<Vec<_>>(), [sample.unread.as_str()]);

@@ -148,10 +148,12 @@ fn subscriptions_continue_at_their_places() {
             assert_eq!(next(reader).trim_end(), sample.messages[*finished].1, "{reader}");
         }
 
-        // Without its place, a subscriber would wait for a later rumor.
+        // Without its place, a subscriber would wait for a later rumor. No agent knows what it has missed before the upgrade.
         for (subscriber, topic) in &sample.subscribers {
             group.ok(0, &format!("publish {topic} {topic}"));
-            assert_eq!(next(subscriber).trim_end(), topic, "{subscriber}");
+            let ended = group.run(0, &format!("{subscriber} --count 1 --raw --timeout 50s"));
+            assert!(ended.stderr.contains("messages may be missing"), "{}", ended.stderr);
+            assert_eq!(ended.stdout.trim_end(), topic, "{subscriber}");
         }
     });
 }

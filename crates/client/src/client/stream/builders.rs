@@ -11,7 +11,6 @@ use crate::{
     waits::{Awaited, Wait},
 };
 use futures_util::future::BoxFuture;
-use roundelay::host::thread::spawn_blocking;
 use std::{env, path::PathBuf, time::Duration};
 use tokio::sync::mpsc;
 
@@ -187,17 +186,15 @@ impl Setup {
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
-        let agent =
-            self.client.link().await?.repeat(Policy::Prompt, Link::local_status).await?.node;
+        // Only a stream that has begun waits for its agent without a limit.
+        self.client.link().await?.repeat(Policy::Prompt, Link::local_status).await?;
 
         let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
-        let link = Link::open(self.client.calls.target.clone(), patience, log).await?;
+        let mut link = Link::open(self.client.calls.target.clone(), patience, log).await?;
         let Some(name) = &self.name else { return Ok((link, None)) };
 
         let checked = subscription_name(name).map_err(Misconfigured::new)?;
-        let dir = self.state_dir.clone();
-        let place = spawn_blocking(move || Place::open(dir.as_deref(), &agent, &checked, &subject))
-            .await??;
+        let place = Place::find(&mut link, self.state_dir.clone(), checked, subject).await?;
 
         // A command of this name may have left handlers that still run.
         let warn = async {

@@ -1,0 +1,98 @@
+//! Turns the log into a summary, and enters the summaries of other instances.
+
+use super::{
+    entry::Now,
+    history::{History, without},
+    stored::{Stored, Stream},
+    summary::{
+        Instance, Other, PUBLISHERS_MAX, Publisher, Stop, Summary, from_bounds, keep_latest,
+        to_bounds,
+    },
+};
+use rangemap::RangeSet;
+use std::cmp::Reverse;
+
+/// A stop lists at most this many other agents.
+const OTHERS_MAX: usize = 256;
+
+impl Stored {
+    /// Describes the messages that are gone, and the last stop of this agent.
+    pub(super) fn summary(&self, own_name: &str, now: Now) -> Summary {
+        let mut publishers = self.publishers(&self.history, |stream| stream.gone.clone());
+        keep_latest(&mut publishers, PUBLISHERS_MAX);
+
+        Summary {
+            boot_ms: now.boot_ms,
+            wall_ms: now.wall_ms,
+            covered: self.continuity.covered(),
+            publishers,
+            stop: self.continuity.stop_of(own_name).cloned(),
+            is_pending: !self.continuity.survey.is_over,
+        }
+    }
+
+    /// Describes all messages as gone, including those that have not arrived before a later one.
+    pub(super) fn stop(&self, own_name: &str, mut others: Vec<Other>, now: Now) -> Stop {
+        let up_to_last = |stream: &Stream| -> RangeSet<u64> {
+            let all = stream.known.last().map(|last| 1..last.end);
+            all.into_iter().filter(|range| !range.is_empty()).collect()
+        };
+
+        let mut history = self.history.clone();
+        self.runs().for_each(|run| history.note(run.first.block));
+        for (instance, stream) in &self.streams {
+            let missing = Vec::from_iter(without(&up_to_last(stream), &stream.known));
+            history.note_on_any_topic(*instance, missing, now.boot_ms.cast_signed(), true);
+        }
+
+        let mut publishers = self.publishers(&history, up_to_last);
+        let earlier = self.continuity.stop_of(own_name).into_iter();
+        publishers.extend(earlier.flat_map(|stop| stop.publishers.clone()));
+
+        // A summary that omits something must not vouch. Dropping half of the publishers lets the next ones do so again.
+        let mut is_complete = self.has_ended;
+        if publishers.len() > PUBLISHERS_MAX {
+            keep_latest(&mut publishers, PUBLISHERS_MAX / 2);
+            is_complete = false;
+        }
+        others.sort_by_key(|other| (other.has_ended(), Reverse(other.instance.id())));
+        is_complete &= others.get(OTHERS_MAX).is_none_or(Other::has_ended);
+        others.truncate(OTHERS_MAX);
+
+        let covered = if is_complete { self.continuity.covered() } else { Vec::new() };
+        Stop { covered, publishers, others }
+    }
+
+    /// Notes that these messages are gone, unless the log has them. Also learns the topics of those that it has missed.
+    pub(super) fn recall(&mut self, publishers: Vec<Publisher>) {
+        for publisher in publishers.into_iter().filter(|it| !it.parts.is_empty()) {
+            let instance = publisher.instance.id();
+            let gone = from_bounds(&publisher.bounds);
+            let stream = self.stream(instance, || publisher.name.clone());
+            let unheard = without(&gone, &stream.known);
+
+            if !unheard.is_empty() {
+                for sequences in [&mut stream.known, &mut stream.gone, &mut stream.recalled] {
+                    sequences.extend(unheard.iter().cloned());
+                }
+                stream.recalled_ms = stream.recalled_ms.max(publisher.latest_ms());
+                self.losses += 1;
+            }
+            self.history.recall(instance, &publisher.parts, &gone, &unheard);
+        }
+    }
+
+    fn publishers(
+        &self,
+        history: &History,
+        sequences: impl Fn(&Stream) -> RangeSet<u64>,
+    ) -> Vec<Publisher> {
+        let publisher = |(instance, parts)| {
+            let stream = self.streams.get(&instance)?;
+            let name = stream.origin.name.clone();
+            let bounds = to_bounds(&sequences(stream));
+            Some(Publisher { name, instance: Instance::of(instance), bounds, parts })
+        };
+        history.parts().into_iter().filter_map(publisher).collect()
+    }
+}

@@ -1,0 +1,187 @@
+//! Finds the progress that a named subscription has saved at another agent, which its present one has replaced.
+//!
+//! Machines may share a state directory, so progress at another agent can also belong to a reader of its own. The Python
+//! client has a translation of this file.
+
+use crate::{
+    api::{
+        readiness::Subject,
+        v1::{self, member::State},
+    },
+    connection::Misconfigured,
+    doubt::doubt_of,
+    link::{Link, Policy, RESTART_MAX, RETRY_DELAY},
+    state_dir::file_name,
+};
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use tokio::time::{Instant, sleep};
+
+/// Says how a reader has reached its agent.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Contact {
+    address: String,
+    /// The first group in the history of the agent's group, or 0 if that is unknown.
+    origin: u64,
+}
+
+/// The progress of the same name and subject at another agent.
+#[derive(Debug)]
+pub(super) struct Candidate {
+    /// The name of that agent, as that of its directory.
+    pub(super) agent: String,
+    pub(super) path: PathBuf,
+    /// Places of version 0.1 lack this.
+    pub(super) contact: Option<Contact>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    /// The progress belongs to another reader.
+    Separate,
+    Replaced,
+    /// Its agent may return.
+    Unclear,
+}
+
+/// What the present agent knows of the others.
+struct Census {
+    contact: Contact,
+    own_name: String,
+    members: Vec<v1::Member>,
+    /// Whether it knows all agents that are running.
+    is_current: bool,
+}
+
+impl Contact {
+    pub(super) fn of(link: &Link, status: &v1::StatusResponse) -> Self {
+        let origin = if status.provisional { 0 } else { status.origin };
+        Self { address: link.agent.address.to_string(), origin }
+    }
+
+    fn is_unrelated_to(&self, other: &Self) -> bool {
+        let are_known = self.origin != 0 && other.origin != 0;
+        are_known && self.origin != other.origin && self.address != other.address
+    }
+}
+
+/// Returns the progress that belongs at the path `own`, if there is any. Fails if that is unclear.
+pub(super) async fn choose(
+    link: &mut Link,
+    mut candidates: Vec<Candidate>,
+    own: &Path,
+) -> anyhow::Result<Option<Candidate>> {
+    if candidates.is_empty() {
+        return Ok(None);
+    }
+
+    let deadline = Instant::now() + RESTART_MAX;
+    let census = loop {
+        let census = link.repeat(Policy::Prompt, Census::take).await?;
+        let is_clear = candidates.iter().all(|it| census.judge(it) != Verdict::Unclear);
+        if is_clear || census.is_current || Instant::now() >= deadline {
+            break census;
+        }
+        sleep(RETRY_DELAY).await;
+    };
+
+    candidates.retain(|it| census.judge(it) != Verdict::Separate);
+    match &candidates[..] {
+        [] => Ok(None),
+        [only] if census.judge(only) == Verdict::Replaced => Ok(candidates.pop()),
+        _ => Err(unclear(&candidates, own).into()),
+    }
+}
+
+impl Census {
+    async fn take(link: &mut Link) -> anyhow::Result<Self> {
+        let status = link.local_status().await?;
+        let mut calls = link.agent.calls.clone();
+        let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
+
+        let doubt = doubt_of(&status, Subject::Values);
+        Ok(Self {
+            contact: Contact::of(link, &status),
+            own_name: status.node,
+            members: link.check(answer)?.into_inner().members,
+            is_current: matches!(doubt, None | Some(v1::Reason::NoMajority)),
+        })
+    }
+
+    fn judge(&self, candidate: &Candidate) -> Verdict {
+        let own = self.members.iter().find(|it| it.name == self.own_name);
+        let has_own_address =
+            |other: &v1::Member| own.is_some_and(|it| it.address == other.address);
+        let is_unrelated =
+            candidate.contact.as_ref().is_some_and(|it| it.is_unrelated_to(&self.contact));
+
+        match self.members.iter().find(|it| file_name(&it.name) == candidate.agent) {
+            // The group may not have noticed the end of that agent yet.
+            Some(other) if !other.address.is_empty() && has_own_address(other) => Verdict::Replaced,
+            Some(other) if other.state() == State::Up => Verdict::Separate,
+            Some(other) if other.member || other.absent || other.state() == State::Suspect => {
+                Verdict::Unclear
+            }
+            None if is_unrelated => Verdict::Separate,
+            _ if self.is_current => Verdict::Replaced,
+            _ => Verdict::Unclear,
+        }
+    }
+}
+
+fn unclear(candidates: &[Candidate], own: &Path) -> Misconfigured {
+    let paths: Vec<_> = candidates.iter().map(|it| it.path.display().to_string()).collect();
+    Misconfigured::new(format!(
+        "this subscription has no progress at this agent, but at another one that does not seem to run: {}. If this \
+         agent replaces that one, move the file to {}, together with its .journal if there is one. Otherwise start \
+         that agent first, or choose another name",
+        paths.join(" or "),
+        own.display()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn contact(address: &str, origin: u64) -> Contact {
+        Contact { address: address.into(), origin }
+    }
+
+    fn judge(other: Option<v1::Member>, saved: Option<Contact>, is_current: bool) -> Verdict {
+        let own = v1::Member { name: "new".into(), address: "host:1".into(), ..<_>::default() };
+        let members = [own].into_iter().chain(other).collect();
+        let census =
+            Census { contact: contact("here", 1), own_name: "new".into(), members, is_current };
+        census.judge(&Candidate { agent: "old".into(), path: PathBuf::new(), contact: saved })
+    }
+
+    #[test]
+    fn listed_agent_is_replaced_unless_the_group_expects_it() {
+        for (state, member, address, expected) in [
+            (State::Up, true, "host:2", Verdict::Separate),
+            (State::Up, true, "host:1", Verdict::Replaced),
+            (State::Suspect, false, "host:2", Verdict::Unclear),
+            (State::Down, true, "host:2", Verdict::Unclear),
+            (State::Down, false, "host:2", Verdict::Replaced),
+        ] {
+            let other = v1::Member {
+                name: "old".into(),
+                state: state.into(),
+                member,
+                address: address.into(),
+                ..<_>::default()
+            };
+            assert_eq!(judge(Some(other), None, true), expected, "{state:?} at {address}");
+        }
+    }
+
+    #[test]
+    fn unknown_agent_is_replaced_unless_it_is_elsewhere_in_another_group() {
+        assert_eq!(judge(None, None, true), Verdict::Replaced);
+        assert_eq!(judge(None, None, false), Verdict::Unclear);
+        assert_eq!(judge(None, Some(contact("there", 1)), true), Verdict::Replaced);
+        assert_eq!(judge(None, Some(contact("here", 2)), true), Verdict::Replaced);
+        assert_eq!(judge(None, Some(contact("there", 2)), true), Verdict::Separate);
+    }
+}
