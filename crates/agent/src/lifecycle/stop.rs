@@ -204,10 +204,16 @@ impl<'a> Stop<'a> {
     }
 
     /// Saves which messages were published. Those of a group that the agent gives up do not concern the next one.
-    async fn save_summary(&self) {
-        if !self.rejoins()
-            && let Err(error) = self.state.calls.messages.rumors.save().await
-        {
+    async fn save_summary(&mut self) {
+        if self.rejoins() {
+            return;
+        }
+
+        // The agent can do without the file, so a slow disk must not make the stop fail.
+        let deadline = Instant::now() + self.ensure_limit().time_left() / 2;
+        let saved = timeout_at(deadline, self.state.calls.messages.rumors.save()).await;
+
+        if let Err(error) = saved.unwrap_or_else(|_| Err(anyhow::anyhow!("the disk is too slow"))) {
             let text = format!(
                 "warning: cannot save which messages were published, so subscribers may report a gap: {error}"
             );

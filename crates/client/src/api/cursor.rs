@@ -35,7 +35,7 @@ pub struct Cursor {
     /// Some instances of agents from the time of this cursor. The next agent has to know of all messages since one of
     /// them, or the subscriber may have missed some. Cursors of version 0.1 have none.
     pub agents: Vec<InstanceId>,
-    /// The agent at which the subscriber has begun, and the time on its clock, in milliseconds since 1970.
+    /// The first agent of the subscriber, and the time of the first call on its clock, in milliseconds since 1970.
     pub began: Option<(InstanceId, u64)>,
 }
 

@@ -305,7 +305,7 @@ impl Place {
         Ok(())
     }
 
-    /// Refuses to start anew if a reader at another agent has taken the progress.
+    /// Refuses to start over if a reader at another agent has taken the progress.
     fn unless_moved(self) -> Result<Self, Misconfigured> {
         let moved = self.path.with_extension(MOVED);
         if self.saved.is_some() || !moved.exists() {
@@ -314,7 +314,7 @@ impl Place {
 
         Err(Misconfigured::new(format!(
             "a reader at another agent has taken over the subscription {}; to continue here from where it was then, \
-             rename {} to {}, or remove that file to start anew",
+             rename {} to {}, or remove that file to start over",
             self.name,
             moved.display(),
             self.path.display()

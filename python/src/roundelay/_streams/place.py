@@ -186,12 +186,12 @@ class Place:
             self.progress = former.progress
 
     def check_not_moved(self) -> None:
-        """Refuses to start anew if a reader at another agent has taken the progress."""
+        """Refuses to start over if a reader at another agent has taken the progress."""
         moved = self.path.with_suffix(".moved")
         if moved.exists():
             raise Refused(
                 f"a reader at another agent has taken over the subscription {self._name}; to continue here "
-                f"from where it was then, rename {moved} to {self.path}, or remove that file to start anew"
+                f"from where it was then, rename {moved} to {self.path}, or remove that file to start over"
             )
 
     def has_handlers(self) -> bool:

@@ -104,7 +104,7 @@ impl Continuity {
         self.stops.values_mut().flatten().flat_map(|stop| take(&mut stop.publishers)).collect()
     }
 
-    /// Covers the instances of each stop after which nothing can have happened unnoticed.
+    /// Covers the instances of each stop if the answers account for the time since.
     ///
     /// Suppose that A has stopped last, and B has then run and crashed. Only the answer of B shows that. So the stops
     /// count only if all members have answered.
@@ -165,7 +165,7 @@ mod tests {
 
     const OLD: InstanceId = InstanceId(1);
 
-    /// A stop in the chain of this instance, at which `b` was in this state.
+    /// A stop in the chain of this instance. It has found `b` in this state.
     fn stop(chain: InstanceId, state: &str) -> Stop {
         let other = Other {
             name: "b".into(),
