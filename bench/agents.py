@@ -25,6 +25,7 @@ class Group:
         self._trial = trial
         self._flags = ["--config", os.devnull, *flags]
         self._machines = ""
+        self._last_command: list[object] = []
         self.agents: list[Agent] = []
         #: The package `roundelay` that belongs to the program. Another version may refuse its agents.
         self.client = _import_client(trial.setup.client)
@@ -42,10 +43,22 @@ class Group:
 
         for name, address in new.items():
             flags = ["--name", name, "--join", machines, "--data-dir", trial.home / name, *self._flags]
-            self.agents.append(Agent(address, trial.start(trial.setup.program, "agent", *flags, *own_flags)))
+            self._last_command = [trial.setup.program, "agent", *flags, *own_flags]
+            self.agents.append(Agent(address, trial.start(*self._last_command)))
 
         for agent in self.agents[first:]:
             agent.process.wait_until(partial(agent.grants_lock, self.client))
+
+    def restart_last(self) -> Agent:
+        """Kills the newest agent, starts it again, and waits until it has granted a lock."""
+        old = self.agents.pop()
+        old.process.kill()
+        old.process.reap()
+
+        agent = Agent(old.address, self._trial.start(*self._last_command))
+        self.agents.append(agent)
+        agent.process.wait_until(partial(agent.grants_lock, self.client))
+        return agent
 
     def megabytes(self, field: str = "VmRSS") -> float:
         """Returns the memory of the largest agent."""

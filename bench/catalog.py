@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from . import commands, corosync, nats, peers, readers, starved, store, workloads
+from . import commands, corosync, history, nats, peers, readers, starved, store, workloads
 from .servers import Consul, Etcd, FastEtcd, FastRoundelay, Roundelay, Service
 from .trial import Figures, Trial
 
@@ -94,6 +94,24 @@ def _failover(text: str, own: type[Service], others: dict[str, type[Service]], d
         rounds=12,
         difference=difference,
     )
+
+
+def _replay(size: str, lines: int) -> Benchmark:
+    def jetstream(trial: Trial) -> float:
+        return nats.replay(trial, trial.count(lines), history.parts(trial.count(lines)))
+
+    row = Row("rate", f"replay of {size} of ordered lines", "/s")
+    measure = partial(history.replay, lines=lines)
+    return Benchmark(measure, [row], {"JetStream": jetstream}, rounds=3, limit=600)
+
+
+def _history(size: str, lines: int) -> Benchmark:
+    rows = [
+        Row("start_s", f"an agent with {size} of ordered lines restarts, until it has served the first", "s"),
+        Row("mb", "its peak memory, until it has served all", "MB"),
+        Row("busy_mb", "memory of the largest agent after those lines were sent", "MB"),
+    ]
+    return Benchmark(partial(history.replay, lines=lines), rows, rounds=3, limit=600)
 
 
 def _jobs(count: int) -> Benchmark:
@@ -190,7 +208,7 @@ COMPARISON = {
         workloads.send_durable,
         {"JetStream": partial(nats.jetstream, storage="file")},
         "JetStream keeps all messages in files, but does not sync each write. "
-        "Roundelay syncs, and keeps the last 10,000.",
+        "Roundelay syncs, and keeps the last 1 GiB.",
     ),
     "publish": _pipe(
         "`publish`",
@@ -244,6 +262,10 @@ SHORT = {
         rounds=3,
         limit=600,
     ),
+    "replay-100mib": _replay("100 MiB", 1_000_000),
+    "replay-1gib": _replay("1 GiB", 10_000_000),
+    "history-100mib": _history("100 MiB", 1_000_000),
+    "history-1gib": _history("1 GiB", 10_000_000),
     "subscribers-100": _subscribers(100),
     "subscribers-1000": _subscribers(1000),
     "command": Benchmark(

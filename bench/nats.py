@@ -5,6 +5,7 @@ import re
 import select
 import socket
 import time
+from collections.abc import Iterable
 
 from .timing import median_ms
 from .trial import Process, Trial, verify
@@ -12,6 +13,8 @@ from .workloads import LINES
 
 #: The number of messages that JetStream gets before the client waits for their confirmations.
 WINDOW = 5000
+#: The number of messages that a reader requests at once. It keeps two such requests open.
+PULL = 20_000
 
 
 class Connection:
@@ -87,17 +90,7 @@ def publish_each(trial: Trial) -> float:
 
 def jetstream(trial: Trial, storage: str) -> float:
     """Returns the seconds until a stream with three replicas has confirmed all lines."""
-    server, ports = _start(trial, "--jetstream")
-    control = Connection(trial, ports[0], b"answer")
-    stream = {"name": "s", "subjects": ["s"], "num_replicas": len(ports), "storage": storage}
-
-    def answers(subject: bytes, request: bytes, expected: bytes) -> bool:
-        control.send(_message(subject + b" answer", request))
-        return expected in control.poll()
-
-    server.wait_until(lambda: answers(b"$JS.API.STREAM.CREATE.s", json.dumps(stream).encode(), b'"created"'))
-    server.wait_until(lambda: answers(b"s", b"ready", b'{"stream":"s"'))
-
+    ports = _start_stream(trial, storage)
     writer = Connection(trial, ports[0], b"ack")
     messages = [_message(b"s ack", line) for line in _lines(trial)]
     windows = [messages[first : first + WINDOW] for first in range(0, len(messages), WINDOW)]
@@ -113,6 +106,57 @@ def jetstream(trial: Trial, storage: str) -> float:
     positions = set(re.findall(rb'"seq": ?([1-9]\d*)', b"".join(confirmations)))
     verify(len(positions) == len(messages), "a line is not confirmed")
     return seconds
+
+
+def replay(trial: Trial, count: int, parts: Iterable[list[bytes]]) -> float:
+    """Returns the lines per second that a reader gets from the files of a stream with three replicas."""
+    ports = _start_stream(trial, "file")
+    writer = Connection(trial, ports[0], b"ack")
+    for part in parts:
+        writer.send(b"".join(_message(b"s ack", line) for line in part))
+        verify(b"error" not in writer.receive(b"}\r\n", len(part)), "a line is not confirmed")
+
+    # This is the fastest kind of consumer, which the clients of NATS call ordered.
+    config = {"durable_name": "r", "ack_policy": "none", "num_replicas": 1, "mem_storage": True}
+    create = json.dumps({"stream_name": "s", "config": config}).encode()
+    reader = Connection(trial, ports[-1], b"lines")
+    reader.send(_message(b"$JS.API.CONSUMER.DURABLE.CREATE.s.r lines", create))
+    answer = reader.receive(b"}\r\n", 1)
+    verify(b"error" not in answer, f"the consumer is refused: {answer!r}")
+
+    # The stream begins with the messages that have shown it to be ready.
+    total = json.loads(answer.splitlines()[-1])["num_pending"]
+    verify(total >= count, "a line is missing")
+    pull = b"$JS.API.CONSUMER.MSG.NEXT.s.r lines"
+
+    began = time.perf_counter()
+    requested = received = 0
+    rest = b""
+    while received < total:
+        while requested < min(received + 2 * PULL, total):
+            batch = min(PULL, total - requested)
+            reader.send(_message(pull, b"%d" % batch))
+            requested += batch
+
+        data = rest + reader.receive(b"\n", 1)
+        received += data.count(b"MSG s ")
+        rest = data[-5:]
+    return count / (time.perf_counter() - began)
+
+
+def _start_stream(trial: Trial, storage: str) -> list[int]:
+    """Creates the stream `s` with a replica on each server. Returns their ports for clients."""
+    server, ports = _start(trial, "--jetstream")
+    control = Connection(trial, ports[0], b"answer")
+    stream = {"name": "s", "subjects": ["s"], "num_replicas": len(ports), "storage": storage}
+
+    def answers(subject: bytes, request: bytes, expected: bytes) -> bool:
+        control.send(_message(subject + b" answer", request))
+        return expected in control.poll()
+
+    server.wait_until(lambda: answers(b"$JS.API.STREAM.CREATE.s", json.dumps(stream).encode(), b'"created"'))
+    server.wait_until(lambda: answers(b"s", b"ready", b'{"stream":"s"'))
+    return ports
 
 
 def _start(trial: Trial, *flags: str) -> tuple[Process, list[int]]:

@@ -36,6 +36,8 @@ LEFT_OUT = {
     "sockets-0",
     "values-small",
     "store-100000",
+    "replay-1gib",
+    "history-1gib",
 }
 TOOLS = {
     "etcd": ("etcd", "etcdctl"),
@@ -49,6 +51,7 @@ PEERS = {
     "servers": ["etcd", "Consul"],
     "starved": ["etcd"],
     "store-100": ["etcd"],
+    "replay-100mib": ["JetStream"],
     "send": ["JetStream"],
     "send-durable": ["JetStream"],
     "publish": ["NATS"],

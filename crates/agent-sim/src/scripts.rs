@@ -8,6 +8,7 @@ mod durations;
 mod force;
 mod full_disks;
 mod gaps;
+mod history;
 mod holds;
 mod identity;
 mod jobs;

@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, Args, Command, builder::TypedValueParser, parser::Val
 use roundelay::{Group, Name};
 use roundelay_client::address::{Address, has_directory};
 use roundelay_program::args::{
-    Format, OutputArgs, Security, check_path, item, lease, path, time, whole,
+    Format, OutputArgs, Security, age, check_path, item, lease, path, size, time, whole,
 };
 use std::{
     ffi::OsStr,
@@ -127,6 +127,15 @@ pub struct Agent {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
     #[arg(default_value = "true", default_missing_value = "true", hide_possible_values = true)]
     pub durable: bool,
+
+    /// Keep ordered messages on disk up to this size, such as 500MB or 20GiB. The last 10,000 always stay [default:
+    /// 1GiB, or half of the file system if that is less]
+    #[arg(long, value_name = "SIZE", conflicts_with_all = ["in_memory", "dev"], value_parser = size)]
+    pub history_size: Option<u64>,
+
+    /// Drop ordered messages from the disk after this time, such as 7d. The last 10,000 always stay [default: no limit]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["in_memory", "dev"], value_parser = age)]
+    pub history_age: Option<Duration>,
 
     /// Use no data directory, and forget everything at a restart
     #[arg(long, conflicts_with_all = ["data_dir", "durable"])]

@@ -19,6 +19,7 @@
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
 //! | [`health`] | the findings of `roundelay doctor`, and their summary |
 //! | `messages` | publishes and sends for clients, and serves their subscriptions |
+//! | `archive` | the older ordered messages, on disk and at other members |
 //! | `group` | the quorum, agents in the wrong group, and observers |
 //! | `message_log` | the last ordered messages, from the node or from a member |
 //! | `join_list` | the machines that `--join` lists now |
@@ -30,6 +31,7 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
 
 mod admission;
+mod archive;
 pub mod args;
 mod event_log;
 mod events;

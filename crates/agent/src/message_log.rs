@@ -1,4 +1,4 @@
-//! The last ordered messages, which clients read at their own pace.
+//! The last ordered messages, which clients read at their own pace. The archive has the older ones.
 //!
 //! The log has two sources: the node, and a member while the agent observes. Both deliver the same order, and they
 //! overlap when the role changes. So each position counts the first time that it arrives.
@@ -12,6 +12,7 @@ use arrivals::Arrivals;
 use bytes::Bytes;
 use ids::Ids;
 pub(crate) use ids::window as id_window;
+pub(crate) use reading::Portion;
 use roundelay::{
     Delivered, Delivery, MessageId, Name,
     core::{bootstrap::GroupId, id::hash64, roles::Plan, view::EPOCH_VIEWS},
@@ -23,6 +24,7 @@ use roundelay_client::{
 };
 use std::{
     collections::VecDeque,
+    ops::Range,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicU64, Ordering},
@@ -53,6 +55,8 @@ struct End {
     generation: u64,
     /// The last position.
     last: u64,
+    /// The size of all entries so far.
+    bytes: u64,
     /// The last position from before this agent joined. None until it has joined.
     joined_at: Option<u64>,
     is_closed: bool,
@@ -71,7 +75,7 @@ pub(crate) struct GroupOfLog {
 /// A position in the total order of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    generation: u64,
+    pub(crate) generation: u64,
     pub(crate) position: u64,
 }
 
@@ -85,6 +89,9 @@ struct Stored {
     /// Messages that were ever added.
     count: u64,
     ids: Ids,
+    /// The positions that the node has caught up with after a gap. They may have second copies of messages in the gap,
+    /// which the other members hide.
+    doubt: Range<u64>,
     arrivals: Arrivals,
 }
 
@@ -155,6 +162,11 @@ impl Entry {
         }
     }
 
+    /// Whether the entry stands for messages that the log lacks.
+    fn is_gap(&self) -> bool {
+        matches!(self, Self::Api(Kind::Missed(missed)) if missed.repeats == 0)
+    }
+
     fn bytes(&self) -> usize {
         ENTRY_BYTES + self.payload().map_or(0, Bytes::len)
     }
@@ -172,8 +184,51 @@ impl MessageLog {
         end.last.max(end.joined_at.unwrap_or_default())
     }
 
+    /// How often the positions have started again.
+    pub(crate) fn generation(&self) -> u64 {
+        self.end.borrow().generation
+    }
+
+    /// The position of the oldest message.
+    pub(crate) fn first_message(&self) -> Option<u64> {
+        self.stored().entries.iter().find(|entry| entry.payload().is_some()).map(Entry::last)
+    }
+
+    /// The positions after the last gap, and the size of their payloads.
+    pub(crate) fn newest_run(&self) -> (Range<u64>, u64) {
+        let stored = self.stored();
+        let end = self.last() + 1;
+
+        let run = stored.entries.iter().rev().take_while(|entry| !entry.is_gap());
+        run.fold((end..end, 0), |(_, bytes), entry| {
+            (entry.positions().0..end, bytes + entry.payload().map_or(0, Bytes::len) as u64)
+        })
+    }
+
+    /// If the log may show a second copy of a message at this position, returns the first one where it cannot.
+    pub(crate) fn end_of_doubt(&self, position: u64) -> Option<u64> {
+        let Stored { doubt, ids, .. } = &*self.stored();
+        let doubt = doubt.start..doubt.end.min(ids.last + 1);
+        doubt.contains(&position).then_some(doubt.end)
+    }
+
+    /// Notes that no member knows those positions better.
+    pub(crate) fn clear_doubt(&self) {
+        self.stored().doubt = 0..0;
+    }
+
+    /// Completes when the messages since this call fill a good part of the history of the node.
+    pub(crate) fn next_burst(&self) -> impl Future<Output = ()> + use<> {
+        let mut end = self.end.subscribe();
+        let before = *end.borrow();
+        let last = before.last + ordered_messages() as u64 / 4;
+        let bytes = before.bytes + PAYLOAD_BYTES_MAX as u64 / 16;
+
+        async move { drop(end.wait_for(|end| end.last >= last || end.bytes >= bytes).await) }
+    }
+
     /// Registers a reader, until the result is dropped.
-    fn bookmark(&self, position: u64) -> Arc<AtomicU64> {
+    pub(crate) fn bookmark(&self, position: u64) -> Arc<AtomicU64> {
         let bookmark = Arc::new(AtomicU64::new(position));
         let bookmarks = &mut self.stored().bookmarks;
         // A search for each new reader would take quadratic time.
@@ -185,19 +240,25 @@ impl MessageLog {
         bookmark
     }
 
+    /// Moves a bookmark, and frees the messages that only it has kept. Otherwise the next message would free them.
+    pub(crate) fn release(&self, bookmark: &AtomicU64, position: u64) {
+        bookmark.store(position, Ordering::Relaxed);
+        self.stored().trim();
+    }
+
     /// This position in the current order.
     pub(crate) fn cursor(&self, position: u64) -> Cursor {
         Cursor { generation: self.end.borrow().generation, position }
     }
 
     /// The position of the next message, or None until this agent has joined.
-    fn next(&self) -> Option<Cursor> {
+    pub(crate) fn next(&self) -> Option<Cursor> {
         let end = self.end.borrow();
         Some(Cursor { generation: end.generation, position: end.last.max(end.joined_at?) + 1 })
     }
 
     /// Waits until this agent has joined. Returns the first position after that.
-    async fn begin(&self) -> Option<Cursor> {
+    pub(crate) async fn begin(&self) -> Option<Cursor> {
         let mut end = self.end.subscribe();
         let ready = end.wait_for(|end| end.is_closed || end.joined_at.is_some()).await;
         let end = *ready.expect("`self` holds the sender");
@@ -397,6 +458,7 @@ impl Stored {
             }
             end.joined_at.get_or_insert(installed.position);
             self.ids.view_position = installed.position;
+            self.doubt.end = self.doubt.end.min(installed.position + 1);
         }
 
         match delivered {
@@ -413,6 +475,7 @@ impl Stored {
                 self.push(entry, end);
             }
             Delivered::Missed { from, to } => {
+                self.note_doubt(to);
                 self.ids.skip_to(to);
                 self.push(Entry::Api(missed(from, to)), end);
             }
@@ -428,11 +491,19 @@ impl Stored {
         None
     }
 
+    /// Notes that the node has missed the ids up to this position. It has all that count once it is in a view.
+    fn note_doubt(&mut self, missed: u64) {
+        let view = Some(self.ids.view_position).filter(|position| *position >= missed);
+        let last = view.unwrap_or(u64::MAX).min(missed + id_window());
+        self.doubt = missed + 1..last + 1;
+    }
+
     /// Adds the positions of an entry that the log does not have yet. Returns whether there are any.
     fn push(&mut self, entry: Entry, end: &mut End) -> bool {
         let Some(entry) = entry.after(end.last) else { return false };
 
         end.last = entry.last();
+        end.bytes += entry.bytes() as u64;
         self.bytes += entry.bytes();
         self.count += u64::from(entry.payload().is_some());
         self.entries.push_back(entry);
@@ -444,6 +515,7 @@ impl Stored {
         self.entries = VecDeque::new();
         self.bytes = 0;
         self.ids = Ids::default();
+        self.doubt = 0..0;
         *end = End { generation: end.generation + 1, ..End::default() };
     }
 

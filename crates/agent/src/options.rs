@@ -2,7 +2,7 @@
 
 use crate::join_list::JoinList;
 use roundelay_program::{args::Security, files::Peer};
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 /// The settings of an [`AgentState`](crate::AgentState).
 #[derive(Debug, Default)]
@@ -16,6 +16,8 @@ pub struct Options {
     pub list: JoinList,
     pub security: Security,
     pub data_dir: Option<PathBuf>,
+    /// The limits for the older ordered messages, if the agent keeps them on disk.
+    pub retention: Option<Retention>,
     /// Whether the agent may create a group alone, because it knows of none.
     pub creates_alone: bool,
     /// Whether it does so only on `roundelay init`.
@@ -28,4 +30,11 @@ pub struct Options {
     pub lease_ms: Option<u64>,
     /// The addresses to call in place of those that members advertise. The demo cuts its network there.
     pub relays: BTreeMap<String, String>,
+}
+
+/// The values of `--history-size` and `--history-age`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Retention {
+    pub(crate) bytes: Option<u64>,
+    pub(crate) age: Option<Duration>,
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     admission::{Access, Admission},
+    archive::Archive,
     events,
     group::GroupState,
     http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
@@ -62,6 +63,7 @@ impl AgentState {
     ) -> Self {
         let log = Arc::<MessageLog>::default();
         let group = Arc::new(GroupState::new(node.clone(), &options, log.clone()));
+        let archive = Arc::new(Archive::new(node.clone(), group.clone(), log.clone(), &options));
 
         let grants = Arc::new(Grants::new());
         let hold_file = HoldFile::open(options.data_dir.as_deref(), Boot::current());
@@ -69,6 +71,7 @@ impl AgentState {
             grants.clone(),
             hold_file.holds.clone(),
             group.clone(),
+            archive.clone(),
             shutdown.clone(),
         ));
         let table = Arc::new(LockTable {
@@ -101,26 +104,18 @@ impl AgentState {
             drain: drain.clone(),
             holds: holds.clone(),
             log: log.clone(),
+            archive: archive.clone(),
             shutdown: shutdown.clone(),
             joins: options.joins.clone(),
             peers: if options.is_classic { options.listed.clone() } else { Vec::new() },
         });
         let feed = Arc::new(Source::new(node.clone(), log.clone(), status.clone(), &options));
-        let examiner = Examiner {
-            disk_turn: Arc::default(),
-            node: node.clone(),
-            group: group.clone(),
-            data_dir: options.data_dir.clone(),
-            messages: messages.clone(),
-            keys: options.security.keys.clone(),
-            lease_ms: options.lease_ms,
-        };
 
         let calls = Calls {
             node: node.clone(),
             group: group.clone(),
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
-            examiner,
+            examiner: examiner(node, &group, &messages, &options),
             doctor: <_>::default(),
             left: Shutdown::new(),
             grants,
@@ -130,6 +125,7 @@ impl AgentState {
             table,
             messages,
             log,
+            archive,
             status,
         };
         Self { group, calls: Arc::new(calls), feed, options }
@@ -159,6 +155,7 @@ impl AgentState {
                 calls.drain.exit_when_done(),
                 calls.status.roster.run(),
                 calls.messages.earlier_ids.run(),
+                calls.archive.run(),
                 calls.group.follow_node(),
                 calls.group.watch_clock(),
                 events::record(&calls.node, &calls.group.events),
@@ -291,5 +288,22 @@ impl AgentState {
     pub(crate) fn give_up(&self) -> bool {
         let Calls { messages, grants, log, .. } = &*self.calls;
         messages.give_up(|| grants.count() == 0 && log.last() == 0)
+    }
+}
+
+fn examiner(
+    node: &Node,
+    group: &Arc<GroupState>,
+    messages: &Arc<Messages>,
+    options: &Options,
+) -> Examiner {
+    Examiner {
+        disk_turn: Arc::default(),
+        node: node.clone(),
+        group: group.clone(),
+        data_dir: options.data_dir.clone(),
+        messages: messages.clone(),
+        keys: options.security.keys.clone(),
+        lease_ms: options.lease_ms,
     }
 }

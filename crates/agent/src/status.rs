@@ -9,6 +9,7 @@ mod replacements;
 pub(crate) mod roster;
 
 use crate::{
+    archive::Archive,
     group::GroupState,
     locks::{drain::Drain, holds::MemberHolds},
     message_log::MessageLog,
@@ -37,6 +38,7 @@ pub(crate) struct StatusSource {
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
     pub(crate) log: Arc<MessageLog>,
+    pub(crate) archive: Arc<Archive>,
     pub(crate) shutdown: Shutdown,
     /// The addresses of `--join`.
     pub(crate) joins: Vec<String>,
@@ -135,6 +137,7 @@ impl StatusSource {
             awaited_members: Vec::new(),
             awaits_init: awaits_init && view == 0,
             full_members: node.full_members().iter().map(ToString::to_string).collect(),
+            history: self.archive.status(),
         };
 
         if let Some(member) = member {
@@ -264,6 +267,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         majority: member.majority,
         awaited_members: member.awaited_members,
         full_members: member.full_members,
+        history: member.history.map(|history| v1::History { lacks_room: false, ..history }),
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,

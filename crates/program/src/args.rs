@@ -5,10 +5,12 @@ mod fuzz;
 mod number;
 mod path;
 mod security;
+mod size;
 
 pub use number::{decimal, number, whole};
 pub use path::{QUOTED, check_path, path, state_dir_variable};
 pub use security::{Keys, Security};
+pub use size::size;
 
 use clap::{Arg, Args, ValueEnum};
 use roundelay_client::api::PERIODS;
@@ -17,6 +19,7 @@ use std::{env, time::Duration};
 /// The longest duration that a flag accepts; anything longer is a mistake.
 const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
 
+const AGE_MAX: Duration = Duration::from_hours(36_500 * 24);
 const LEASE_MIN: Duration = Duration::from_secs(1);
 
 /// How to print.
@@ -78,6 +81,18 @@ pub fn period(text: &str) -> Result<Duration, String> {
     match Duration::try_from_secs_f64(seconds(text)?) {
         Ok(period) if PERIODS.contains(&period) => Ok(period),
         _ => Err("a period must be between 1s and 366d".into()),
+    }
+}
+
+/// Parses the age after which something is deleted. It needs a unit, because a mistake cannot be undone.
+pub fn age(text: &str) -> Result<Duration, String> {
+    if decimal(text).is_some() {
+        return Err("an age needs a unit, such as 12h or 7d".into());
+    }
+
+    match Duration::try_from_secs_f64(seconds(text)?) {
+        Ok(age) if (Duration::from_secs(1)..=AGE_MAX).contains(&age) => Ok(age),
+        _ => Err("an age must be between 1s and 36500d".into()),
     }
 }
 
@@ -148,6 +163,12 @@ pub fn lease(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn age_needs_a_unit_and_can_be_long() {
+        assert_eq!(age("400d"), Ok(Duration::from_hours(400 * 24)));
+        assert!(["7", "0s", "1M", "-1d", "", "99999d"].iter().all(|text| age(text).is_err()));
+    }
 
     #[test]
     fn times_are_parsed() {

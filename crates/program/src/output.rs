@@ -16,8 +16,8 @@ mod stdout;
 mod writer;
 
 pub use crate::text::{
-    counted, escape, exactly, fence_fields, first_names, grouped, join_with_and, lasting,
-    shell_word, to_json, without_codes,
+    bytes_text, counted, escape, exactly, fence_fields, first_names, grouped, join_with_and,
+    lasting, shell_word, to_json, without_codes,
 };
 pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, run_result};
 pub use columns::{Columns, align};

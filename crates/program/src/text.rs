@@ -93,6 +93,14 @@ pub fn lasting(ms: u64) -> String {
     }
 }
 
+/// Formats a size, rounded down to one unit.
+pub fn bytes_text(bytes: u64) -> String {
+    let units = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
+    let (unit, shift) =
+        units.into_iter().find(|(_, shift)| bytes >> shift >= 10).unwrap_or(("B", 0));
+    format!("{} {unit}", grouped(bytes >> shift))
+}
+
 /// Formats a duration in milliseconds as the value of a flag, such as `1h30m`.
 pub fn exactly(mut ms: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];

@@ -273,7 +273,7 @@ impl Storage {
         })
     }
 
-    /// Copies the record, the holds and the log to a new subdirectory, which is a data directory itself.
+    /// Copies the record, the holds and the log to a new subdirectory, which is a data directory itself. The archive moves there.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
         let _no_writes = sync::lock(&self.content);
         let written = backend::read_holds(&self.database, &self.path)?;
@@ -282,6 +282,11 @@ impl Storage {
         let aside = self.next_aside();
         Self::open(&aside, &self.node)?.write(Some(&self.envelope()?), &rows)?;
         log::copy(&self.path.with_file_name("."), &aside)?;
+
+        let archive = self.path.with_file_name(file::ARCHIVE);
+        if archive.exists() {
+            file::rename(&archive, &aside.join(file::ARCHIVE)).map_err(failed("move", &archive))?;
+        }
         Ok(aside)
     }
 
@@ -427,7 +432,9 @@ pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
 
     let entries = fs::read_dir(dir).map_err(failed("read", dir))?;
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let mut names: Vec<String> = names.filter(|name| name != LOCK && is_data_file(name)).collect();
+    let belongs_to_group =
+        |name: &String| name == file::ARCHIVE || (name != LOCK && is_data_file(name));
+    let mut names: Vec<String> = names.filter(belongs_to_group).collect();
     // The record goes last, so that a crash cannot leave files of this group to the next one.
     names.sort_by_key(|name| name == FILE);
 
@@ -483,7 +490,7 @@ fn make_private(dir: &Path) -> Result<()> {
             file::make_private(&entry.path());
             // Old data that this user cannot list must not stop the node.
             let _ = make_private(&entry.path());
-        } else if !is_dir && is_data_file(name) {
+        } else if name == file::ARCHIVE || (!is_dir && is_data_file(name)) {
             file::make_private(&entry.path());
         }
     }

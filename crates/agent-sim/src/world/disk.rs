@@ -52,6 +52,7 @@ impl Disk {
             fs::remove_file(path).unwrap();
         }
         for (path, content) in &backup.0 {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, content).unwrap();
             self.sync(&File::open(path).unwrap()).unwrap();
         }

@@ -30,6 +30,14 @@ pub(super) fn check(status: &v1::StatusResponse, examined: &v1::ExamineResponse)
         findings.push(Check::Values.finds("", Severity::Warning, warning));
     }
 
+    if status.history.is_some_and(|history| history.lacks_room) {
+        let warning = observed(
+            "the disk is nearly full, so the agent drops its oldest ordered messages early",
+        )
+        .with_remedy("Free some space, or set a smaller --history-size");
+        findings.push(Check::Disk.finds("", Severity::Warning, warning));
+    }
+
     if let Some(disk) = examined.disk.as_ref().filter(|disk| !disk.set_aside.is_empty()) {
         let names = first_names(&disk.set_aside);
         let warning = observed(format!("the agent has set aside {names} in {}", disk.directory))

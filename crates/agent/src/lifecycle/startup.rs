@@ -12,7 +12,7 @@ use crate::{
     args::{Agent, is_file},
     join_list::JoinList,
     messages::rumor_log,
-    options::Options,
+    options::{Options, Retention},
     server::entrance::Entrance,
 };
 use roundelay::{
@@ -157,12 +157,14 @@ impl Startup {
         let address = |peer: &Peer| peer.address.to_string();
         let relays = self.routes.iter().flat_map(|routes| &routes.list).map(address);
 
+        let retention = Retention { bytes: args.history_size, age: args.history_age };
         Options {
             listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
             joins: self.listing.joins.iter().take(checked).cloned().collect(),
             list: JoinList::new(&args.join, self.name().as_str()),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
+            retention: (args.durable && !args.observer).then_some(retention),
             // No former group looks for a throwaway agent.
             creates_alone: matches!(self.decision, Decision::CreateAlone | Decision::AwaitInit)
                 && !args.dev,

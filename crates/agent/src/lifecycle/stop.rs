@@ -47,6 +47,7 @@ pub(super) async fn serve_and_stop(
     let left = daemon.store_messages(leaving).await;
 
     stop.save_ids().await;
+    stop.state.calls.archive.close(!stop.rejoins()).await;
     stop.save_summary().await;
     stop.close().await;
     stop.into_exit(left.and(ran))
@@ -98,6 +99,7 @@ impl<'a> Stop<'a> {
 
         // The successor needs the job records, too.
         let data = self.state.group.begin_hand_over();
+        let departure = self.is_for_good().then(|| self.state.calls.archive.begin_departure());
         drop(timeout_at(deadline, self.node.hand_over()).await);
 
         let waiting = "waiting for another agent to take the data of this one…";
@@ -108,6 +110,16 @@ impl<'a> Stop<'a> {
             .await;
         }
         data.continue_until_exit();
+
+        // The members that had the older messages at the offer may be leaving, too.
+        if let Some(departure) = departure
+            && let Err(lack) = Box::pin(departure.finish(Some(deadline))).await
+        {
+            self.report_loss(&format!(
+                "{lack}. Keep the data directory, and start this agent again"
+            ))
+            .await;
+        }
     }
 
     /// Tells the service manager that the agent no longer serves its clients.

@@ -1,8 +1,7 @@
 //! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
 
 use super::{grants::Grants, local_holds::LocalHolds};
-use crate::group::GroupState;
-use crate::systemd;
+use crate::{archive::Archive, group::GroupState, systemd};
 use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
 use roundelay_client::api::{UNKNOWN, refused, v1, with_outcome};
 use roundelay_program::{
@@ -46,6 +45,7 @@ pub(crate) struct Drain {
     grants: Arc<Grants>,
     holds: Arc<LocalHolds>,
     group: Arc<GroupState>,
+    archive: Arc<Archive>,
     shutdown: Shutdown,
     plan: watch::Sender<Option<Plan>>,
     /// Why the last drain has ended without a stop: it was cancelled, or the agent could not leave.
@@ -82,12 +82,14 @@ impl Drain {
         grants: Arc<Grants>,
         holds: Arc<LocalHolds>,
         group: Arc<GroupState>,
+        archive: Arc<Archive>,
         shutdown: Shutdown,
     ) -> Self {
         Self {
             grants,
             holds,
             group,
+            archive,
             shutdown,
             plan: watch::Sender::new(None),
             ending: watch::Sender::new(None),
@@ -285,6 +287,14 @@ impl Drain {
 
     /// Offers the data of this agent to the others, and requests its last stop once they have it.
     async fn offer_and_stop(&self) -> Result<(), Status> {
+        // The older messages can take far longer than a stop may, and the agent works as usual meanwhile.
+        let departure = self.archive.begin_departure();
+        tokio::select! {
+            biased;
+            () = self.shutdown.requested() => {}
+            taken = Box::pin(departure.finish(None)) => taken.map_err(|lack| self.refusal(&lack))?,
+        }
+
         let limit = StopLimit::start();
         let hand_over = self.group.begin_hand_over();
         let offered = hand_over.finish(limit.end_of(StopStep::Offer)).await;
@@ -293,6 +303,7 @@ impl Drain {
         if !self.shutdown.is_requested() {
             offered.map_err(|lack| self.refusal(&lack))?;
             self.leave_limit.get_or_init(|| Some(limit));
+            departure.continue_until_exit();
             self.shutdown.request();
         }
         hand_over.continue_until_exit();

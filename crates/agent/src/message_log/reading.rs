@@ -1,21 +1,15 @@
 //! Reads the log for clients. A client that takes blocks gets consecutive messages of one sender together.
 
 use super::{Cursor, End, Entry, MessageLog, missed};
-use futures_util::{Stream, StreamExt as _, stream};
-use roundelay::{Delivery, Name, Node};
-use roundelay_client::api::{
-    refused,
-    v1::{self, delivery::Kind},
-};
-use std::sync::{Arc, atomic::Ordering};
-use tonic::{Code, Status};
+use roundelay::{Delivery, Name};
+use roundelay_client::api::v1::{self, delivery::Kind};
 
 /// A reader takes entries of about this size at a time. A larger message is not worth a copy into a block.
 const READ_BYTES: usize = 64 << 10;
 
 /// How much a reader takes at a time, and in which form.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Portion {
+pub(crate) enum Portion {
     One,
     Messages,
     Blocks,
@@ -33,8 +27,8 @@ impl MessageLog {
         Some((entries.pop()?.kind?, next))
     }
 
-    /// Like [`MessageLog::read`], with the following entries that belong to the portion.
-    pub(super) async fn read_batch(
+    /// Like [`MessageLog::read`], with the following entries that belong to the portion. A gap comes alone.
+    pub(crate) async fn read_batch(
         &self,
         Cursor { generation, position }: Cursor,
         portion: Portion,
@@ -63,14 +57,14 @@ impl MessageLog {
         let mut next = position;
         let mut bytes = 0;
         for entry in stored.starting_at(position) {
-            if entry.positions().0 > next {
+            if entry.positions().0 > next || (entry.is_gap() && next > position) {
                 break;
             }
 
             entries.push(entry);
             next = entry.last() + 1;
             bytes += entry.bytes();
-            if portion == Portion::One || bytes >= READ_BYTES {
+            if portion == Portion::One || entry.is_gap() || bytes >= READ_BYTES {
                 break;
             }
         }
@@ -78,42 +72,6 @@ impl MessageLog {
         let blocks = entries.chunk_by(|a, b| portion == Portion::Blocks && a.is_continued_by(b));
         let batch = blocks.map(|block| to_block(block[0].for_reader_at(position, &name), block));
         Some((batch.collect(), Cursor { generation, position: next }))
-    }
-
-    /// Streams the entries from position `from`, or only new ones if that is 0. Also returns the
-    /// first position, or 0 if the agent has not joined yet.
-    pub(crate) fn follow(
-        self: Arc<Self>,
-        v1::DeliveriesRequest { from, blocks }: v1::DeliveriesRequest,
-        node: Node,
-    ) -> (u64, impl Stream<Item = Result<v1::Delivery, Status>>) {
-        // The start is fixed now, so that the client receives all that it sends after this call.
-        let start = if from == 0 { self.next() } else { Some(self.cursor(from)) };
-        let first = start.map_or(0, |start| start.position);
-
-        let portion = if blocks { Portion::Blocks } else { Portion::Messages };
-        let reader = (self.bookmark(first), self, node, start);
-        let batches = stream::unfold(Some(reader), move |reader| async move {
-            let (bookmark, log, node, cursor) = reader?;
-            let cursor = match cursor {
-                Some(cursor) => cursor,
-                None => log.begin().await?,
-            };
-
-            let name = |delivery: &Delivery| node.name_of(delivery.sender);
-            let Some((batch, next)) = log.read_batch(cursor, portion, name).await else {
-                if !log.is_stale(cursor) {
-                    return None;
-                }
-                let reason = "a new group has replaced the old one, or a backup was restored; its positions are used again";
-                return Some((vec![Err(refused(Code::Aborted, reason))], None));
-            };
-
-            bookmark.store(next.position, Ordering::Relaxed);
-            let batch = batch.into_iter().map(Ok);
-            Some((batch.collect(), Some((bookmark, log, node, Some(next)))))
-        });
-        (first, batches.flat_map(stream::iter))
     }
 }
 

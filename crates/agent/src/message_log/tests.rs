@@ -53,7 +53,15 @@ async fn blocks_have_the_same_events_as_single_messages() {
     );
 
     let read = async |portion| {
-        log.read_batch(log.cursor(2), portion, |it| it.sender.raw().to_string()).await.unwrap().0
+        let mut all = Vec::new();
+        let mut cursor = log.cursor(2);
+        while cursor.position <= log.last() {
+            let name = |it: &Delivery| it.sender.raw().to_string();
+            let (batch, next) = log.read_batch(cursor, portion, name).await.unwrap();
+            all.extend(batch);
+            cursor = next;
+        }
+        all
     };
     let blocks = read(reading::Portion::Blocks).await;
     let messages = read(reading::Portion::Messages).await;

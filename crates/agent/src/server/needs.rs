@@ -14,20 +14,19 @@ pub(super) fn of(call: &str) -> Option<Need> {
         // Only the request shows whether the call needs more.
         "Retain" => Need::RetainConfirmed,
         "Values" | "Listen" | "Subscribe" => Need::Values,
-        "Locks" | "Holders" | "Members" | "Deliveries" => Need::Group,
+        "Locks" | "Holders" | "Members" | "Deliveries" | "FollowLog" => Need::Group,
         "Jobs" => Need::Jobs,
         "Status" | "Examine" | "Diagnose" | "LastView" | "SentIds" | "Init" | "Force" | "Join"
         | "Forget" | "ForgetDead" | "Leave" | "Drain" | "CancelDrain" | "Unlock" | "Decline"
-        | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" | "Summary" => {
-            Need::Nothing
-        }
+        | "ReportLeftover" | "ReportProgress" | "ReportStopping" | "Deadline" | "ListLog"
+        | "ReadLog" | "Summary" => Need::Nothing,
         _ => return None,
     })
 }
 
 /// Returns whether the call with this name waits for messages without end.
 pub(super) fn is_reader(call: &str) -> bool {
-    matches!(call, "Listen" | "Subscribe" | "Deliveries")
+    matches!(call, "Listen" | "Subscribe" | "Deliveries" | "FollowLog")
 }
 
 /// Returns whether only agents make the call with this name.
@@ -40,6 +39,9 @@ pub(super) fn is_for_agents(call: &str) -> bool {
             | "FinishJob"
             | "WithdrawRun"
             | "SentIds"
+            | "FollowLog"
+            | "ListLog"
+            | "ReadLog"
             | "ChangeValue"
             | "Summary"
     )

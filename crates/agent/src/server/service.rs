@@ -9,6 +9,7 @@ use super::{
     slot::Slot,
 };
 use crate::{
+    archive::{Archive, Depth},
     group::{
         GroupState,
         observer::ANSWER_TIMEOUT,
@@ -57,6 +58,7 @@ pub(crate) struct Calls {
     pub(crate) table: Arc<LockTable>,
     pub(crate) messages: Arc<Messages>,
     pub(crate) log: Arc<MessageLog>,
+    pub(crate) archive: Arc<Archive>,
     pub(crate) status: Arc<StatusSource>,
     pub(crate) examiner: Examiner,
     pub(crate) doctor: Doctor,
@@ -205,6 +207,7 @@ impl v1::agent_server::Agent for Service {
     type LockStream = Items<v1::LockEvent>;
     type SubscribeStream = Items<v1::Rumor>;
     type DeliveriesStream = Items<v1::Delivery>;
+    type FollowLogStream = Items<v1::Delivery>;
     type ListenStream = Items<v1::ListenEvent>;
     type PublishStreamStream = Items<v1::PublishedBatch>;
     type SendStreamStream = Items<v1::SentBatch>;
@@ -585,12 +588,29 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::DeliveriesRequest>,
     ) -> Reply<Self::DeliveriesStream> {
-        let Calls { log, node, .. } = &*self.calls;
-        let (first, deliveries) = Arc::clone(log).follow(request.into_inner(), node.clone());
+        let archive = Arc::clone(&self.calls.archive);
+        let (first, deliveries) = archive.follow(request.into_inner(), Depth::Group);
 
         let mut response = Response::new(deliveries.boxed());
         response.metadata_mut().insert(FROM, first.into());
         Ok(response)
+    }
+
+    async fn follow_log(
+        &self,
+        request: Request<v1::DeliveriesRequest>,
+    ) -> Reply<Self::FollowLogStream> {
+        let archive = Arc::clone(&self.calls.archive);
+        let (_, deliveries) = archive.follow(request.into_inner(), Depth::Memory);
+        Ok(Response::new(deliveries.boxed()))
+    }
+
+    async fn list_log(&self, request: Request<v1::ListLogRequest>) -> Reply<v1::ListLogResponse> {
+        self.calls.archive.list_for_agent(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn read_log(&self, request: Request<v1::ReadLogRequest>) -> Reply<v1::LogBatch> {
+        self.calls.archive.read_for_agent(request.into_inner()).await.map(Response::new)
     }
 
     async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {

@@ -415,7 +415,7 @@ Examples:
   roundelay deliveries --as applier -- ./apply.sh
       run a program for each message, which it reads from stdin
 
-An agent keeps the last 10,000 messages. They are on disk, and survive a power failure of all machines.")]
+Each member keeps the last 1 GiB of messages on disk, unless its --history-size or --history-age says otherwise.")]
 pub(crate) struct Deliveries {
     /// Start at this position, or at the oldest message that the agent still has [default: the next message; with --once, the oldest]
     #[arg(long, value_name = "N", value_parser = number(1..=u64::MAX))]

@@ -2,7 +2,7 @@
 
 use super::{HoldsLine, Promotion, Role, first_names};
 use roundelay_client::api::{obstacle::INIT_REMEDY, v1};
-use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, escape, lasting};
+use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, bytes_text, escape, lasting};
 use serde::Serialize;
 
 /// The state of an agent.
@@ -41,6 +41,9 @@ pub(crate) struct AgentStatus {
     pub(crate) full_members: Vec<String>,
     /// The position of the last ordered message.
     pub(crate) position: u64,
+    /// The stored ordered messages, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<HistoryLine>,
     /// The member that delays the next message, if the delay is long.
     pub(crate) order_wait: Option<WaitLine>,
     /// The member that an observer is connected to.
@@ -66,6 +69,14 @@ pub(crate) struct UnfitLine {
     text: String,
 }
 
+/// The ordered messages that an agent stores, or the member of an observer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct HistoryLine {
+    oldest_position: u64,
+    bytes: u64,
+    lacks_room: bool,
+}
+
 /// A member that delays ordered messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct WaitLine {
@@ -87,6 +98,21 @@ impl AgentStatus {
     /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
     pub(crate) fn stray_problem(&self) -> Option<String> {
         Some(self.joins_other.as_ref()?.stops(self.through.as_ref().unwrap_or(&self.node)).text)
+    }
+}
+
+impl HistoryLine {
+    fn describe(self) -> String {
+        let Self { oldest_position, bytes, lacks_room } = self;
+        let size = (bytes > 0).then(|| format!(", {} on disk", bytes_text(bytes)));
+        let warning = if lacks_room { "; the disk is nearly full, so free some space" } else { "" };
+        format!("history: from position {oldest_position}{}{warning}", size.unwrap_or_default())
+    }
+}
+
+impl From<v1::History> for HistoryLine {
+    fn from(v1::History { oldest, bytes, lacks_room }: v1::History) -> Self {
+        Self { oldest_position: oldest, bytes, lacks_room }
     }
 }
 
@@ -129,6 +155,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             missing: status.missing.into_iter().map(MissingLine::from).collect(),
             full_members: status.full_members,
             position: status.position,
+            history: status.history.map(HistoryLine::from),
             order_wait: status.order_wait.map(wait),
             through: Some(status.through).filter(|member| !member.is_empty()),
             draining: status.draining.map(DrainLine::from),
@@ -161,6 +188,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     } else if let (Some(promotion), Some(size)) = (status.promotion, status.size) {
         lines.push(format!("the group keeps {size} members; this agent {}", promotion.describe()));
     }
+    lines.extend(status.history.map(HistoryLine::describe));
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(|stray| stray.calls().text));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
@@ -243,6 +271,13 @@ mod tests {
                 v1::StatusResponse { view: 4, quorum, changing, missing, ..<_>::default() };
             assert_eq!(describe(status).lines().last(), Some(line));
         }
+    }
+
+    #[test]
+    fn history_has_its_oldest_position_and_size() {
+        let history = Some(v1::History { oldest: 7, bytes: 300 << 20, lacks_room: false });
+        let status = v1::StatusResponse { view: 4, quorum: true, history, ..<_>::default() };
+        assert!(describe(status).ends_with("history: from position 7, 300 MiB on disk"));
     }
 
     /// The machines that `status` names may be running already, but without their data.

@@ -955,6 +955,22 @@ pub struct StatusResponse {
     /// The members with full disks that the group cannot do without. It refuses ordered messages meanwhile.
     #[prost(string, repeated, tag = "46")]
     pub full_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Not set if the agent stores no ordered message. An observer reports that of its member.
+    #[prost(message, optional, tag = "50")]
+    pub history: ::core::option::Option<History>,
+}
+/// The ordered messages that an agent stores.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct History {
+    /// Position of the oldest one. Other members may have older ones.
+    #[prost(uint64, tag = "1")]
+    pub oldest: u64,
+    /// The size on disk that counts for --history-size.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// Whether the disk is nearly full, so that the agent keeps less than its settings allow.
+    #[prost(bool, tag = "3")]
+    pub lacks_room: bool,
 }
 /// How the majority stands, in words for people. The words may change in any release.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1756,7 +1772,7 @@ pub struct Message {
     #[prost(bytes = "bytes", tag = "5")]
     pub payload: ::prost::bytes::Bytes,
 }
-/// These positions have passed, and the agent does not store their messages any longer.
+/// These positions have passed, and no member stores their messages any longer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Missed {
     #[prost(uint64, tag = "1")]
@@ -1911,6 +1927,61 @@ pub struct SummaryResponse {
     /// Opaque.
     #[prost(bytes = "bytes", tag = "1")]
     pub summary: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLogRequest {
+    /// The process that the caller's view lists. Any other one refuses the call.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub instance: ::prost::bytes::Bytes,
+    /// Whether the caller waits until the member has fetched its messages.
+    #[prost(bool, tag = "2")]
+    pub is_leaving: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLogResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub segments: ::prost::alloc::vec::Vec<LogSegment>,
+    /// The limits of the member exclude the positions before this one.
+    #[prost(uint64, tag = "2")]
+    pub floor: u64,
+    /// Whether the member is about to leave for good.
+    #[prost(bool, tag = "3")]
+    pub is_leaving: bool,
+}
+/// Consecutive positions that a member stores.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LogSegment {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    /// The position after the last one.
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// When the newest message was stored, in milliseconds since 1970.
+    #[prost(uint64, tag = "4")]
+    pub time_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadLogRequest {
+    /// As in ListLogRequest.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub instance: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub first: u64,
+    /// The position after the last one that is wanted.
+    #[prost(uint64, tag = "3")]
+    pub end: u64,
+    /// The answer ends soon after this size.
+    #[prost(uint32, tag = "4")]
+    pub bytes_max: u32,
+}
+/// Consecutive blocks from the first position on, or one Missed if the member lacks that position. The files in the
+/// directory "history" have this format, too.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LogBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub blocks: ::prost::alloc::vec::Vec<Delivery>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SentIdsRequest {}
@@ -2891,7 +2962,7 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
+        /// Returns the ordered messages from a position on, as far back as any member stores them, and then new ones as
         /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
         /// in Status. The initial metadata entry "roundelay-from" has the first position of the stream, or 0 if the agent
         /// does not know it yet.
@@ -3337,6 +3408,78 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Summary"));
             self.inner.unary(req, path, codec).await
         }
+        /// Like Deliveries, but only with the messages that the agent has in memory. An observer copies these.
+        pub async fn follow_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeliveriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::Delivery>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/FollowLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "FollowLog"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Lists the ordered messages that a member stores.
+        pub async fn list_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLogRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLogResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ListLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ListLog"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns some of those messages.
+        pub async fn read_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogBatch>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ReadLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ReadLog"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Changes a value for an observer, which then publishes it.
         pub async fn change_value(
             &mut self,
@@ -3607,7 +3750,7 @@ pub mod agent_server {
             >
             + std::marker::Send
             + 'static;
-        /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
+        /// Returns the ordered messages from a position on, as far back as any member stores them, and then new ones as
         /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
         /// in Status. The initial metadata entry "roundelay-from" has the first position of the stream, or 0 if the agent
         /// does not know it yet.
@@ -3738,6 +3881,27 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::SummaryRequest>,
         ) -> std::result::Result<tonic::Response<super::SummaryResponse>, tonic::Status>;
+        /// Server streaming response type for the FollowLog method.
+        type FollowLogStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::Delivery, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Like Deliveries, but only with the messages that the agent has in memory. An observer copies these.
+        async fn follow_log(
+            &self,
+            request: tonic::Request<super::DeliveriesRequest>,
+        ) -> std::result::Result<tonic::Response<Self::FollowLogStream>, tonic::Status>;
+        /// Lists the ordered messages that a member stores.
+        async fn list_log(
+            &self,
+            request: tonic::Request<super::ListLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListLogResponse>, tonic::Status>;
+        /// Returns some of those messages.
+        async fn read_log(
+            &self,
+            request: tonic::Request<super::ReadLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::LogBatch>, tonic::Status>;
         /// Changes a value for an observer, which then publishes it.
         async fn change_value(
             &self,
@@ -5849,6 +6013,138 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SummarySvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/FollowLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct FollowLogSvc<T: Agent>(pub Arc<T>);
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::DeliveriesRequest>
+                    for FollowLogSvc<T> {
+                        type Response = super::Delivery;
+                        type ResponseStream = T::FollowLogStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeliveriesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::follow_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowLogSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ListLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListLogSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ListLogRequest>
+                    for ListLogSvc<T> {
+                        type Response = super::ListLogResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::list_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListLogSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ReadLog" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadLogSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ReadLogRequest>
+                    for ReadLogSvc<T> {
+                        type Response = super::LogBatch;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::read_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadLogSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

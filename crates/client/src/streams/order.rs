@@ -3,7 +3,7 @@
 use super::{Batch, Item, Notice, Position, unreachable_end, wait};
 use crate::{
     api::{
-        FROM,
+        FROM, Failure,
         readiness::Subject,
         v1::{self, delivery::Kind},
     },
@@ -234,7 +234,11 @@ impl<I: From<Item>> Source<I> {
         let mut bytes = 0;
 
         for next in [first].into_iter().chain(ready).take(self.options.batch_max as usize) {
-            if checks_group && next.as_ref().is_err_and(|it| it.code() == Code::Aborted) {
+            let error = next.as_ref().err();
+            let is_replaced = error.is_some_and(|it| it.code() == Code::Aborted);
+            // The agent lacks older messages and a majority. A follower waits for that, as it does for new messages.
+            let is_cut_off = error.is_some_and(|it| Failure::of(it) == Failure::RefusedForNow);
+            if (is_replaced && checks_group) || (is_cut_off && self.options.once.is_none()) {
                 self.reopen();
                 break;
             }

@@ -30,6 +30,29 @@ pub fn free_bytes(dir: &Path) -> io::Result<u64> {
     Ok(space.f_bavail * space.f_frsize)
 }
 
+/// The size of a file system, and the part that this user can still fill, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// The whole size.
+    pub total: u64,
+    /// The free part.
+    pub free: u64,
+}
+
+/// Returns the space of the disk of a directory. A disk that does not tell counts as endless.
+#[cfg(unix)]
+pub fn space(dir: &Path) -> Space {
+    return_if_simulated!(process => Space { total: 20 << 30, free: process.free_bytes() });
+
+    match rustix::fs::statvfs(dir) {
+        Ok(space) if space.f_blocks > 0 => Space {
+            total: space.f_blocks.saturating_mul(space.f_frsize),
+            free: space.f_bavail.saturating_mul(space.f_frsize),
+        },
+        _ => Space { total: u64::MAX, free: u64::MAX },
+    }
+}
+
 /// Returns false if the disk of this path is known to have less free space.
 #[cfg_attr(windows, expect(unused_variables, reason = "only a failed write tells there"))]
 pub fn has_room(path: &Path, bytes: u64) -> bool {

@@ -129,6 +129,12 @@ impl Log {
             fs::remove_file(&path).map_err(failed("remove", &path))?;
         }
 
+        // The next group may be another branch with the same origin, and have other messages at these positions.
+        let archive = self.dir.join(file::ARCHIVE);
+        if archive.exists() {
+            fs::remove_dir_all(&archive).map_err(failed("remove", &archive))?;
+        }
+
         // Makes sure that the deleted files cannot reappear after a crash.
         sync(&self.dir)?;
 

@@ -11,9 +11,9 @@ const COLUMNS: [&str; 8] = [
     "Publish PublishStream ChangeValue",
     "Retain",
     "Values Listen Subscribe",
-    "Locks Holders Members Deliveries",
+    "Locks Holders Members Deliveries FollowLog",
     "Jobs",
-    "Status Examine Diagnose LastView SentIds Init Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline Summary",
+    "Status Examine Diagnose LastView SentIds ListLog ReadLog Init Force Join Forget ForgetDead Leave Drain CancelDrain Unlock Decline ReportLeftover ReportProgress ReportStopping Deadline Summary",
 ];
 
 /// Turns a healthy member into another state, and lists the reactions. With `-`, the agent passes the call on.

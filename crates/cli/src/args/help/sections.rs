@@ -30,7 +30,7 @@ const AGENT: &[Section] = &[
         &["name", "listen", "join"],
         &["advertise", "expect", "founders", "zone", "observer"],
     ),
-    ("Storage", &["data-dir", "dev"], &["durable", "in-memory"]),
+    ("Storage", &["data-dir", "dev"], &["history-size", "history-age", "durable", "in-memory"]),
     ("Security", &["group-key"], &["ca", "cert", "cert-key", "insecure"]),
     ("Access", &[], &["allow-user", "public-metrics", "socket", "socket-mode", "socket-only"]),
     ("Locks", &[], &["lease", "drain", "fence-above"]),

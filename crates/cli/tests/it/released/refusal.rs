@@ -66,6 +66,6 @@ fn check_refusal(group: &mut Group, agent: usize, flags: &str) {
 /// The content of each file in a directory, except `view.redb`: its database writes even while it only opens the file.
 fn files(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
-    let others = entries.filter(|entry| entry.file_name() != "view.redb");
+    let others = entries.filter(|entry| entry.file_name() != "view.redb" && entry.path().is_file());
     others.map(|entry| (entry.file_name(), fs::read(entry.path()).unwrap())).collect()
 }

@@ -1,0 +1,171 @@
+//! Calls the other members that have an archive.
+//!
+//! Each request names the instance that the view lists, and no other process answers it. An instance never changes its
+//! branch of the group (V12), so the answer belongs to the order of this agent.
+
+use super::{Archive, blocks};
+use crate::group::observer::ANSWER_TIMEOUT;
+use anyhow::{bail, ensure};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use roundelay::{
+    Name,
+    core::{InstanceId, id::mix64, roles::lacks_log},
+};
+use roundelay_agent_core::readiness::Need;
+use roundelay_client::{
+    api::{unavailable, v1},
+    connection::Client,
+};
+use std::{ops::Range, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Response, Status};
+
+/// The size of a batch from a member adapts to its link, between these bounds.
+const BATCH_BYTES_MIN: u32 = 64 << 10;
+pub(super) const BATCH_BYTES_MAX: u32 = 1 << 20;
+/// A batch should take no longer, because heartbeats wait behind it on a slow link.
+const BATCH_TIME: Duration = Duration::from_millis(500);
+/// The largest message takes less time on the slowest link.
+const CALL_TIMEOUT: Duration = Duration::from_secs(200);
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Member {
+    pub(super) name: Name,
+    instance: InstanceId,
+}
+
+pub(super) struct Connection {
+    pub(super) member: Member,
+    calls: Client,
+    batch_bytes: u32,
+}
+
+/// The archives of the other members.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub(super) answers: Vec<(Connection, v1::ListLogResponse)>,
+    /// Whether a member has not answered.
+    pub(super) is_partial: bool,
+}
+
+impl Archive {
+    /// Returns the other durable members, unless this agent does not know the members. Each agent has its own order of
+    /// them, which spreads the load.
+    pub(super) fn members(&self) -> Option<Vec<Member>> {
+        let mut members: Vec<Member> = if let Some(view) = self.node.view() {
+            let members = view.members.iter();
+            members.map(|it| Member { name: it.name.clone(), instance: it.life }).collect()
+        } else {
+            let observed = self.log.group().filter(|_| self.node.observes())?;
+            let plan = self.node.plan().filter(|plan| plan.group_id == observed.id.run)?;
+            let voters = plan.voters.iter();
+            voters.map(|it| Member { name: it.name.clone(), instance: it.instance }).collect()
+        };
+
+        let own = self.node.name();
+        members.retain(|member| member.name != *own && !lacks_log(member.instance));
+        members.sort_by_key(|member| mix64(own.id().raw() ^ member.name.id().raw()));
+        Some(members)
+    }
+
+    /// Asks all members for their segments. An agent that `is_leaving` makes them fetch those that they lack.
+    pub(super) async fn survey(&self, is_leaving: bool) -> Survey {
+        let Some(members) = self.members() else {
+            return Survey { is_partial: true, ..Survey::default() };
+        };
+
+        let mut survey = Survey::default();
+        for answer in join_all(members.into_iter().map(|it| self.list_at(it, is_leaving))).await {
+            match answer {
+                Ok(answer) => survey.answers.extend(answer),
+                Err(_) => survey.is_partial = true,
+            }
+        }
+        survey
+    }
+
+    /// Connects to a member. Returns None if the agents have no key to call each other.
+    pub(super) async fn connect(&self, member: Member) -> anyhow::Result<Option<Connection>> {
+        let dialed = timeout(ANSWER_TIMEOUT, Box::pin(self.group.dial(&member.name))).await??;
+        Ok(dialed.map(|it| Connection { member, calls: it.calls, batch_bytes: BATCH_BYTES_MIN }))
+    }
+
+    /// Reads one batch at a member, from the first of these positions on.
+    pub(super) async fn read_at(
+        &self,
+        source: &mut Connection,
+        positions: Range<u64>,
+    ) -> anyhow::Result<Vec<v1::Delivery>> {
+        let request = v1::ReadLogRequest {
+            instance: encode(source.member.instance),
+            first: positions.start,
+            end: positions.end,
+            bytes_max: source.batch_bytes,
+        };
+
+        let began = Instant::now();
+        let batch =
+            self.answer_of(&source.member, Box::pin(source.calls.read_log(request))).await?;
+        let took = began.elapsed();
+        if took > BATCH_TIME {
+            source.batch_bytes = BATCH_BYTES_MIN.max(source.batch_bytes / 2);
+        } else if took < BATCH_TIME / 2 {
+            source.batch_bytes = BATCH_BYTES_MAX.min(source.batch_bytes * 2);
+        }
+
+        let found: Vec<_> = blocks::clip_all(batch.blocks, positions.clone()).collect();
+        let mut spans = found.iter().map(blocks::span);
+        let end = spans.try_fold(positions.start, |next, it| (it.start == next).then_some(it.end));
+        ensure!(end > Some(positions.start), "it has answered with other positions");
+        Ok(found)
+    }
+
+    /// Refuses a request that is meant for another process, or that this agent cannot answer as a member.
+    pub(super) async fn check_addressee(&self, instance: &[u8]) -> Result<(), Status> {
+        let is_meant = self.node.instance().await.is_some_and(|own| encode(own) == instance);
+        if is_meant && self.node.view().is_some() {
+            return Ok(());
+        }
+        Err(unavailable("this agent has restarted, or is no longer a member"))
+    }
+
+    async fn list_at(
+        &self,
+        member: Member,
+        is_leaving: bool,
+    ) -> anyhow::Result<Option<(Connection, v1::ListLogResponse)>> {
+        let request = v1::ListLogRequest { instance: encode(member.instance), is_leaving };
+        let Some(mut source) = self.connect(member).await? else { return Ok(None) };
+
+        let list = timeout(ANSWER_TIMEOUT, Box::pin(source.calls.list_log(request))).await??;
+        Ok(Some((source, list.into_inner())))
+    }
+
+    /// Waits for an answer as long as the member may only be slow. The group removes one that has failed.
+    async fn answer_of<T>(
+        &self,
+        member: &Member,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> anyhow::Result<T> {
+        let failed = async {
+            loop {
+                sleep(ANSWER_TIMEOUT).await;
+                let is_listed = self.members().is_some_and(|members| members.contains(member));
+                if !is_listed || !self.group.has(Need::Majority) {
+                    return;
+                }
+            }
+        };
+
+        tokio::select! {
+            biased;
+            answer = timeout(CALL_TIMEOUT, call) => Ok(answer??.into_inner()),
+            () = failed => bail!("it does not answer"),
+        }
+    }
+}
+
+fn encode(instance: InstanceId) -> Bytes {
+    Bytes::copy_from_slice(&instance.0.to_be_bytes())
+}

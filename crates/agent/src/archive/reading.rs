@@ -1,0 +1,354 @@
+//! Reads the order at any position: from the memory, or else from the store, or else from another member.
+
+use super::{
+    Archive,
+    backlog::{Backlog, Turn},
+    blocks,
+    members::{BATCH_BYTES_MAX, Connection, Member},
+};
+use crate::{
+    group::route::{GROUP_TIMEOUT, RETRY_DELAY},
+    message_log::{Cursor, Portion},
+};
+use futures_util::{Stream, StreamExt as _, future::Either, stream};
+use prost::Message as _;
+use roundelay::Delivery;
+use roundelay_agent_core::readiness::Need;
+use roundelay_client::api::{invalid, refused, unavailable, v1};
+use std::{
+    iter,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Status};
+
+/// A reader takes this much from the disk at a time.
+const READ_BYTES: usize = 512 << 10;
+
+const REPLACED: &str =
+    "a new group has replaced the old one, or a backup was restored; its positions are used again";
+
+/// How far back a stream reaches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// It reports a gap for the messages that are not in memory.
+    Memory,
+    /// It reports a gap only for the messages that no member has.
+    Group,
+}
+
+/// The state of one stream.
+struct Reader {
+    archive: Arc<Archive>,
+    depth: Depth,
+    portion: Portion,
+    /// None until the agent has joined, for a stream of new messages.
+    cursor: Option<Cursor>,
+    bookmark: Arc<AtomicU64>,
+    /// The member that has supplied the last batch.
+    source: Option<Connection>,
+    backlog: Backlog,
+}
+
+/// The answer of the members to a read.
+struct Answer {
+    /// A gap if no member has returned the first position.
+    found: Vec<v1::Delivery>,
+    /// Whether a member that has not answered may have that position.
+    is_partial: bool,
+}
+
+impl Archive {
+    /// Streams the order from position `from`, or only new messages if that is 0. Also returns the first position, or 0
+    /// if the agent has not joined yet.
+    pub(crate) fn follow(
+        self: Arc<Self>,
+        v1::DeliveriesRequest { from, blocks }: v1::DeliveriesRequest,
+        depth: Depth,
+    ) -> (u64, impl Stream<Item = Result<v1::Delivery, Status>>) {
+        // The start is fixed now, so that the client receives all that it sends after this call.
+        let cursor = if from == 0 { self.log.next() } else { Some(self.log.cursor(from)) };
+        let first = cursor.map_or(0, |start| start.position);
+
+        let portion = if blocks { Portion::Blocks } else { Portion::Messages };
+        let bookmark = self.log.bookmark(first);
+        let backlog = Backlog::default();
+        let reader =
+            Reader { archive: self, depth, portion, cursor, bookmark, source: None, backlog };
+
+        let batches = stream::unfold(Some(reader), |reader| async move {
+            let mut reader = reader?;
+            let batch = reader.next().await?;
+            let reader = batch.is_ok().then_some(reader);
+            Some((batch, reader))
+        });
+        let items = batches.flat_map(move |batch| match batch {
+            Ok(batch) => Either::Left(stream::iter(unpack(batch, portion).map(Ok))),
+            Err(error) => Either::Right(stream::iter([Err(error)])),
+        });
+        (first, items)
+    }
+
+    /// Reads one batch for another agent, without the help of further members.
+    pub(crate) async fn read_for_agent(
+        &self,
+        request: v1::ReadLogRequest,
+    ) -> Result<v1::LogBatch, Status> {
+        let v1::ReadLogRequest { instance, first, end, bytes_max } = request;
+        if first == 0 || end <= first {
+            return Err(invalid("the request has no positions"));
+        }
+        self.check_addressee(&instance).await?;
+
+        let bytes_max = bytes_max.min(BATCH_BYTES_MAX) as usize;
+        let mut cursor = self.log.cursor(first);
+        let stored = self.read_store(first..end, bytes_max).await?;
+        if !blocks::is_gap(&stored) {
+            return Ok(v1::LogBatch { blocks: stored });
+        }
+
+        let end = blocks::end(&stored).min(self.log.last() + 1);
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        while cursor.position < end
+            && bytes <= bytes_max
+            && let Some((recent, next)) = self.read_memory(cursor, Portion::Blocks).await
+        {
+            let is_gap = blocks::is_gap(&recent);
+            if found.is_empty() || !is_gap {
+                bytes += recent.iter().map(v1::Delivery::encoded_len).sum::<usize>();
+                found.extend(blocks::clip_all(recent, cursor.position..end));
+            }
+            cursor.position = if is_gap { end } else { next.position };
+        }
+
+        if found.is_empty() {
+            return Err(unavailable("this agent has not caught up with the ordered messages"));
+        }
+        Ok(v1::LogBatch { blocks: found })
+    }
+
+    /// Waits for the position, and returns a batch from the memory with the next position.
+    pub(super) async fn read_memory(
+        &self,
+        cursor: Cursor,
+        portion: Portion,
+    ) -> Option<(Vec<v1::Delivery>, Cursor)> {
+        let name = |delivery: &Delivery| self.node.name_of(delivery.sender);
+        self.log.read_batch(cursor, portion, name).await
+    }
+
+    /// Returns a batch from another member, if the memory may show a second copy of a message at this position.
+    pub(super) async fn settle_doubt(
+        &self,
+        position: u64,
+        source: &mut Option<Connection>,
+    ) -> Option<Vec<v1::Delivery>> {
+        let end = self.log.end_of_doubt(position).filter(|_| !self.closing.is_requested())?;
+        let members = self.members()?;
+
+        let answer = Box::pin(self.read_members(position..end, members, source)).await;
+        if blocks::is_gap(&answer.found) {
+            // The memory has the messages, so no reader waits for a member.
+            self.log.clear_doubt();
+            return None;
+        }
+        Some(answer.found)
+    }
+
+    /// Returns the batch that replaces a gap or a doubtful one from the memory.
+    async fn read_older(
+        &self,
+        position: u64,
+        recent: Vec<v1::Delivery>,
+        source: &mut Option<Connection>,
+    ) -> (Result<Vec<v1::Delivery>, Status>, Turn) {
+        let began = Instant::now();
+        let turn = self.read_limits.disk_turn().await;
+        let is_gap = blocks::is_gap(&recent);
+
+        let hole = match self.read_store(position..blocks::end(&recent), READ_BYTES).await {
+            Ok(stored) if !blocks::is_gap(&stored) => return (Ok(stored), turn),
+            Err(error) if is_gap => return (Err(error), turn),
+            stored => position..blocks::end(stored.as_ref().unwrap_or(&recent)),
+        };
+        drop(turn);
+
+        let turn = self.read_limits.member_turn().await;
+        if is_gap {
+            return (self.read_hole(hole, source, began).await, turn);
+        }
+        (Ok(self.settle_doubt(position, source).await.unwrap_or(recent)), turn)
+    }
+
+    async fn read_store(
+        &self,
+        positions: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<v1::Delivery>, Status> {
+        if !self.is_readable() {
+            return Ok(blocks::gap(positions));
+        }
+
+        let read = self.with_store(move |store| store.read(positions, bytes_max)).await;
+        read.map_err(|error| {
+            let text = format!("the agent cannot read the messages in its data directory: {error}");
+            refused(Code::FailedPrecondition, text)
+        })
+    }
+
+    /// Reads positions that this agent lacks. Returns a gap only if no member has the first one, because a named reader
+    /// would never come back to it.
+    async fn read_hole(
+        &self,
+        positions: Range<u64>,
+        source: &mut Option<Connection>,
+        began: Instant,
+    ) -> Result<Vec<v1::Delivery>, Status> {
+        // The members of a working group, and since when they have been the same.
+        let mut steady = (None, began);
+
+        loop {
+            let members = self.members();
+            let asked = members.clone().unwrap_or_default();
+            let answer = self.read_members(positions.clone(), asked, source).await;
+
+            // An agent that is neither durable nor an observer is in a group without archives.
+            let may_have_members = self.store.is_some() || self.node.observes();
+            let is_open = answer.is_partial || (members.is_none() && may_have_members);
+            let is_settled =
+                self.is_readable() && positions.start < self.summary.borrow().complete_before;
+            if !blocks::is_gap(&answer.found) || !is_open || is_settled {
+                return Ok(answer.found);
+            }
+
+            let working = members.filter(|_| self.group.has(Need::Majority));
+            if working != steady.0 {
+                steady = (working, Instant::now());
+            }
+            match steady {
+                // The group would have removed a member that had failed. So this one accepts no calls at all.
+                (Some(_), since) if since.elapsed() > GROUP_TIMEOUT => return Ok(answer.found),
+                (None, _) if began.elapsed() > GROUP_TIMEOUT => return Err(cut_off(&positions)),
+                _ => sleep(RETRY_DELAY + began.elapsed() / 4).await,
+            }
+        }
+    }
+
+    /// Asks one member after the other, until one has the first of these positions.
+    async fn read_members(
+        &self,
+        mut positions: Range<u64>,
+        mut members: Vec<Member>,
+        source: &mut Option<Connection>,
+    ) -> Answer {
+        members.sort_by_key(|member| source.as_ref().is_none_or(|it| it.member != *member));
+        let mut is_partial = false;
+
+        for member in members {
+            let connected = match source.take().filter(|source| source.member == member) {
+                Some(connection) => Ok(Some(connection)),
+                None => self.connect(member).await,
+            };
+            is_partial |= connected.is_err();
+            let Ok(Some(mut connection)) = connected else { continue };
+
+            match self.read_at(&mut connection, positions.clone()).await {
+                Ok(found) if blocks::is_gap(&found) => positions.end = blocks::end(&found),
+                Ok(found) => {
+                    *source = Some(connection);
+                    return Answer { found, is_partial };
+                }
+                Err(_) => is_partial = true,
+            }
+        }
+        Answer { found: blocks::gap(positions), is_partial }
+    }
+}
+
+impl Reader {
+    /// Waits for the next blocks. None if the agent stops.
+    async fn next(&mut self) -> Option<Result<Vec<v1::Delivery>, Status>> {
+        let cursor = match self.cursor {
+            Some(cursor) => cursor,
+            None => self.archive.log.begin().await?,
+        };
+
+        let found = self.read(cursor).await;
+        if self.archive.log.is_stale(cursor) {
+            return Some(Err(refused(Code::Aborted, REPLACED)));
+        }
+
+        if let Some(Ok(found)) = &found {
+            let position = blocks::end(found);
+            self.bookmark.store(position, Ordering::Relaxed);
+            self.cursor = Some(Cursor { position, ..cursor });
+        }
+        found
+    }
+
+    async fn read(&mut self, cursor: Cursor) -> Option<Result<Vec<v1::Delivery>, Status>> {
+        loop {
+            if let Some(block) = self.backlog.pop() {
+                return Some(Ok(vec![block]));
+            }
+
+            let (recent, _) = self.archive.read_memory(cursor, self.portion).await?;
+            let is_doubtful = || self.archive.log.end_of_doubt(cursor.position).is_some();
+            if self.depth == Depth::Memory || !(blocks::is_gap(&recent) || is_doubtful()) {
+                self.source = None;
+                return Some(Ok(recent));
+            }
+
+            if let Err(error) = Box::pin(self.fill_backlog(cursor.position, recent)).await? {
+                return Some(Err(error));
+            }
+        }
+    }
+
+    async fn fill_backlog(
+        &mut self,
+        position: u64,
+        recent: Vec<v1::Delivery>,
+    ) -> Option<Result<(), Status>> {
+        let archive = Arc::clone(&self.archive);
+        let mut source = self.source.take();
+        let read = async move {
+            match archive.read_older(position, recent, &mut source).await {
+                (Ok(found), turn) => (found, turn, Ok(source)),
+                (Err(error), turn) => (Vec::new(), turn, Err(error)),
+            }
+        };
+
+        let filled = tokio::select! {
+            biased;
+            () = self.archive.closing.requested() => None,
+            filled = self.backlog.fill(&self.archive.read_limits, read) => filled,
+        };
+        Some(filled?.map(|source| self.source = source))
+    }
+}
+
+/// Takes the blocks apart for a client that wants single messages.
+fn unpack(batch: Vec<v1::Delivery>, portion: Portion) -> impl Iterator<Item = v1::Delivery> {
+    batch.into_iter().flat_map(move |block| {
+        let is_wanted = portion == Portion::Blocks || block.sizes.is_empty();
+        let (whole, parts) = if is_wanted { (Some(block), None) } else { (None, Some(block)) };
+
+        let events = parts.into_iter().flat_map(v1::Delivery::into_events);
+        iter::chain(whole, events.map(|kind| v1::Delivery { kind: Some(kind), ..<_>::default() }))
+    })
+}
+
+fn cut_off(positions: &Range<u64>) -> Status {
+    let Range { start, end } = positions;
+    unavailable(format!(
+        "the agent lacks the messages at positions {start} to {}, and cannot reach the members that may have them; \
+         run `roundelay doctor`, or begin at position {end}",
+        end - 1
+    ))
+}

@@ -1,0 +1,160 @@
+//! Copies new messages from the log in memory to the store.
+//!
+//! The durable log of the node has the last messages, too, and delivers them again after a restart. So this can wait for
+//! a large batch, and no send waits for its sync.
+
+use super::{Archive, blocks, members::Connection, store::Store};
+use crate::message_log::{Cursor, Portion};
+use prost::Message as _;
+use roundelay::host::{clock::wall_ms, disk};
+use roundelay_client::api::v1;
+use std::{
+    future::pending,
+    io,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+/// The time between two writes, unless many messages arrive. The limits are checked as often.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// A write ends with the block that reaches this size.
+const WRITE_BYTES: usize = 8 << 20;
+
+impl Archive {
+    /// Ends all writes, after the node has stopped. The last messages are written if the agent keeps its history.
+    pub(crate) async fn close(&self, keeps_history: bool) {
+        self.closing.request();
+
+        if keeps_history && self.is_writing.load(Ordering::Relaxed) {
+            // The next instance gets these messages from the durable log, or from the members.
+            drop(self.write_pending(&AtomicU64::default()).await);
+        }
+        if let Some(store) = &self.store {
+            drop(store.lock().await);
+        }
+    }
+
+    /// Waits for a view, and then writes and fetches until the positions of the log start again.
+    pub(super) async fn run_as_member(&self) {
+        // The log keeps its messages from here on while it has memory.
+        let bookmark = self.log.bookmark(0);
+        // An agent shows its messages in the status even if it never finds its group.
+        self.node.brief_status().await;
+        drop(self.with_store(|_| Ok(())).await);
+
+        self.node.wait_installed().await;
+        let Some(begin) = self.log.begin().await else { return pending().await };
+        if let Err(error) = self.begin_writing(begin).await {
+            self.warn(&error);
+            self.log.release(&bookmark, u64::MAX);
+            return sleep(30 * INTERVAL).await;
+        }
+
+        tokio::select! {
+            biased;
+            () = self.keep_writing(&bookmark) => {}
+            () = self.keep_fetching() => {}
+        }
+        self.is_writing.store(false, Ordering::Relaxed);
+    }
+
+    /// Removes all that may contradict the order which this instance has joined at `begin`.
+    async fn begin_writing(&self, begin: Cursor) -> io::Result<()> {
+        let has_started_over = self.generation.load(Ordering::Relaxed) != begin.generation;
+        self.with_store(move |store| {
+            if has_started_over {
+                store.truncate(1)?;
+            }
+            store.confirm(begin.position)
+        })
+        .await?;
+
+        self.generation.store(begin.generation, Ordering::Relaxed);
+        self.is_writing.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    async fn keep_writing(&self, bookmark: &AtomicU64) {
+        let mut has_warned = false;
+        self.log.wait_for(1).await;
+
+        while self.has_generation_of_log() {
+            let burst = self.log.next_burst();
+
+            match self.write_pending(bookmark).await {
+                Ok(()) => {
+                    has_warned = false;
+                    drop(timeout(INTERVAL, burst).await);
+                }
+                Err(error) => {
+                    if !has_warned {
+                        self.warn(&error);
+                    }
+                    has_warned = true;
+                    sleep(INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Writes the messages that the log has now, as far as the disk has room.
+    async fn write_pending(&self, bookmark: &AtomicU64) -> io::Result<()> {
+        let generation = self.generation.load(Ordering::Relaxed);
+        let last = self.log.last();
+        let mut next = self.with_store(trim).await?;
+
+        loop {
+            self.log.release(bookmark, next.unwrap_or(u64::MAX));
+            let Some(position) = next.filter(|next| *next <= last) else { return Ok(()) };
+
+            let cursor = Cursor { generation, position };
+            let Some((blocks, end)) = self.collect(cursor, last).await else { return Ok(()) };
+
+            let write = move |store: &mut Store| {
+                store.extend(blocks, end, wall_ms())?;
+                trim(store)
+            };
+            next = self.with_store(write).await?;
+        }
+    }
+
+    /// Returns the blocks for one write, and the position after them. None if the log is closed or has started over.
+    async fn collect(&self, mut cursor: Cursor, last: u64) -> Option<(Vec<v1::Delivery>, u64)> {
+        let mut collected = Vec::new();
+        let mut bytes = 0;
+        let mut source: Option<Connection> = None;
+
+        while cursor.position <= last && bytes < WRITE_BYTES {
+            let (mut found, _) = self.read_memory(cursor, Portion::Blocks).await?;
+            let is_gap = blocks::is_gap(&found);
+            if !is_gap && let Some(better) = self.settle_doubt(cursor.position, &mut source).await {
+                found = better;
+            }
+
+            let end = blocks::end(&found);
+            if !is_gap {
+                bytes += found.iter().map(v1::Delivery::encoded_len).sum::<usize>();
+                // A loss can begin before the cursor.
+                collected.extend(blocks::clip_all(found, cursor.position..end));
+            }
+            cursor.position = end;
+        }
+
+        (!self.log.is_stale(cursor)).then_some((collected, cursor.position))
+    }
+
+    fn warn(&self, error: &io::Error) {
+        // A node that has given way has moved the files.
+        if self.node.failure().is_none() {
+            tracing::warn!(
+                "cannot keep older ordered messages in the data directory: {error}; check its disk"
+            );
+        }
+    }
+}
+
+/// Applies the limits. Returns the next position to write, unless the disk lacks room.
+pub(super) fn trim(store: &mut Store) -> io::Result<Option<u64>> {
+    store.trim(disk::space(store.data_dir()), wall_ms())
+}
