@@ -49,7 +49,8 @@ impl UnderLock {
     /// Describes a change that begins now, under the inherited grants and these ones, which are sorted by age.
     pub(crate) fn begin(own: impl IntoIterator<Item = Arc<Grant>>) -> Self {
         let began_ns = boot::nanos(boot::now());
-        let inherited: Option<Vec<_>> = inherited().lines().filter(|it| !it.is_empty()).map(parse).collect();
+        let inherited: Option<Vec<_>> =
+            inherited().lines().filter(|it| !it.is_empty()).map(parse).collect();
         let is_damaged = inherited.is_none();
         let inherited = inherited.into_iter().flatten().map(Grant::new);
 

@@ -138,6 +138,7 @@ impl Messages {
         condition: Option<Condition>,
         holder: Option<Holder>,
         began_ms: u64,
+        on_stored: impl FnOnce(),
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id, .. } = request;
         let topic = to_topic(&topic)?;
@@ -188,6 +189,11 @@ impl Messages {
             Some((sequence, _)) => sequence,
             None => self.announce(&value, confirmed.version, id).await?,
         };
+
+        let is_removal = value.payload.is_none();
+        drop((payload, value));
+        on_stored();
+
         let reach = match audience {
             Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
             None => None,
@@ -198,8 +204,8 @@ impl Messages {
             reach,
             is_repetition: confirmed.is_repetition,
             keeps_value: false,
-            had_no_value: value.payload.is_none() && !confirmed.had_value,
-            version: to_bytes(value.payload.as_ref().map(|_| confirmed.version)),
+            had_no_value: is_removal && !confirmed.had_value,
+            version: to_bytes((!is_removal).then_some(confirmed.version)),
         })
     }
 

@@ -213,8 +213,9 @@ impl Messages {
     pub(crate) async fn publish_plain(
         self: &Arc<Self>,
         request: v1::PublishRequest,
+        on_stored: impl FnOnce(),
     ) -> Result<v1::PublishResponse, Status> {
-        self.publish_one(request, Retention::None, None).await
+        self.publish_one(request, Retention::None, None, on_stored).await
     }
 
     /// The same for any message. The node refuses a change from the deadline on (K12).
@@ -223,6 +224,7 @@ impl Messages {
         request: v1::PublishRequest,
         retention: Retention,
         deadline: Option<Duration>,
+        on_stored: impl FnOnce(),
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id, is_patient } = request;
         let topic = to_topic(&topic)?;
@@ -264,6 +266,7 @@ impl Messages {
             None => publisher.enqueue_new(topic, vec![payload], id).await?.await.remove(0)?,
         };
 
+        on_stored();
         let reach = match audience {
             Some(audience) if is_value && is_tracked => {
                 Some(self.wait_delivered(sequence, audience).await?)

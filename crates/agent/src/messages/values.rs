@@ -25,11 +25,12 @@ const PAGE_BYTES: usize = 2 << 20;
 const VALUE_BYTES: usize = 128;
 
 impl Messages {
-    /// Sets or removes a value.
+    /// Sets or removes a value. It calls `on_stored` when it no longer needs the payload of the request.
     pub(crate) async fn retain(
         self: &Arc<Self>,
         request: v1::RetainRequest,
         fencing: &Arc<Fencing>,
+        on_stored: impl FnOnce(),
     ) -> Result<v1::PublishResponse, Status> {
         let holder = Holder::of(&request, fencing);
         let condition = request.condition.map(Condition::parse).transpose()?;
@@ -47,7 +48,7 @@ impl Messages {
         if !request.local {
             let began_ms = request.began_ms;
             return Box::pin(
-                self.retain_confirmed(message, retention, condition, holder, began_ms),
+                self.retain_confirmed(message, retention, condition, holder, began_ms, on_stored),
             )
             .await;
         }
@@ -60,7 +61,7 @@ impl Messages {
             }
             None => None,
         };
-        self.publish_one(message, retention, deadline).await
+        self.publish_one(message, retention, deadline, on_stored).await
     }
 
     /// Returns one page of the values on some topics.

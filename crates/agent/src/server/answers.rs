@@ -25,8 +25,7 @@ const FULL_BYTES: usize = 32 << 10;
 /// The connection gets a large answer in parts of this size.
 const PART_BYTES: usize = 64 << 10;
 
-const IDLE: &str =
-    "the client has paused within a large message while others waited";
+const IDLE: &str = "the client has paused within a large message while others waited";
 
 /// A response stream.
 pub(super) type Items<T> = BoxStream<'static, Result<T, Status>>;
@@ -69,6 +68,13 @@ where
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
+}
+
+/// Lets [`serve`] take a call that has only one answer.
+pub(super) async fn one<T: Send + 'static>(
+    call: impl Future<Output = Reply<T>>,
+) -> Reply<Items<T>> {
+    Ok(call.await?.map(|answer| stream::iter([Ok(answer)]).boxed()))
 }
 
 async fn decode<R>(request: Request<Body>) -> Result<tonic::Request<R>, Status>

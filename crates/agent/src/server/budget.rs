@@ -59,7 +59,12 @@ impl Default for Budgets {
 
 impl Budget {
     pub(super) fn new(bytes: usize) -> Self {
-        Self { bytes, free: Arc::new(Semaphore::new(bytes)), front: Arc::default(), places: Arc::new(Semaphore::new(REQUESTS_MAX)) }
+        Self {
+            bytes,
+            free: Arc::new(Semaphore::new(bytes)),
+            front: Arc::default(),
+            places: Arc::new(Semaphore::new(REQUESTS_MAX)),
+        }
     }
 
     /// Waits until all earlier clients have their memory.

@@ -1,7 +1,7 @@
 //! Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
 
 use super::{
-    answers,
+    answers::{self, one},
     budget::Budgets,
     confinement::{Confinement, SERVICE_PATH},
     needs,
@@ -15,11 +15,7 @@ use crate::{
     locks::call::ClosedByAgent,
 };
 use axum::Router;
-use futures_util::{
-    StreamExt as _,
-    future::{BoxFuture, FutureExt as _},
-    stream,
-};
+use futures_util::future::{BoxFuture, FutureExt as _};
 use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
 use roundelay_agent_core::readiness::Reaction;
@@ -175,16 +171,15 @@ impl Stage {
 
 /// Makes a call. Its large requests and answers wait for their turn.
 async fn dispatch(service: Service, budgets: &Budgets, request: Request<Body>) -> Response<Body> {
-    let values = async |request| {
-        Ok(service.values(request).await?.map(|page| stream::iter([Ok(page)]).boxed()))
-    };
-
-    let Budgets { publish, send, set, get, readers, .. } = budgets;
-    let (request, _turn) = match request.uri().path().strip_prefix(SERVICE_PATH).unwrap_or_default() {
+    let Budgets { publish, send, set, get, readers, agents } = budgets;
+    let (request, _turn) = match request.uri().path().strip_prefix(SERVICE_PATH).unwrap_or_default()
+    {
         "Listen" => return answers::serve(request, readers, |it| service.listen(it)).await,
         "Subscribe" => return answers::serve(request, readers, |it| service.subscribe(it)).await,
         "Deliveries" => return answers::serve(request, readers, |it| service.deliveries(it)).await,
-        "Values" => return answers::serve(request, get, values).await,
+        "FollowLog" => return answers::serve(request, agents, |it| service.follow_log(it)).await,
+        "ReadLog" => return answers::serve(request, agents, |it| one(service.read_log(it))).await,
+        "Values" => return answers::serve(request, get, |it| one(service.values(it))).await,
 
         "Publish" => uploads::in_turn(request, publish, Requests::One),
         "PublishStream" => uploads::in_turn(request, publish, Requests::Many),

@@ -7,6 +7,7 @@ use super::{
     answers::Items,
     confinement::{Confinement, LockUse},
     slot::Slot,
+    uploads::Turn,
 };
 use crate::{
     archive::{Archive, Depth},
@@ -519,15 +520,18 @@ impl v1::agent_server::Agent for Service {
     }
 
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
-        self.calls.messages.publish_plain(request.into_inner()).await.map(Response::new)
+        let turn = Turn::of(&request);
+        self.calls
+            .messages
+            .publish_plain(request.into_inner(), || turn.end())
+            .await
+            .map(Response::new)
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
-        self.calls
-            .messages
-            .retain(request.into_inner(), &self.calls.fencing)
-            .await
-            .map(Response::new)
+        let Calls { messages, fencing, .. } = &*self.calls;
+        let turn = Turn::of(&request);
+        messages.retain(request.into_inner(), fencing, || turn.end()).await.map(Response::new)
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {

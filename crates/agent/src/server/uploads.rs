@@ -42,7 +42,11 @@ struct Upload {
 }
 
 /// Lets a call wait before each large request. The caller keeps the turn for as long as the call has its request.
-pub(super) fn in_turn(call: Request<Body>, budget: &Budget, requests: Requests) -> (Request<Body>, Turn) {
+pub(super) fn in_turn(
+    call: Request<Body>,
+    budget: &Budget,
+    requests: Requests,
+) -> (Request<Body>, Turn) {
     let (mut parts, body) = call.into_parts();
     let turn = Turn::default();
     let upload = Upload {
@@ -134,7 +138,11 @@ impl Upload {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::budget::IDLE_MAX, Requests::{Many, One}, *};
+    use super::{
+        super::budget::IDLE_MAX,
+        Requests::{Many, One},
+        *,
+    };
     use futures_util::{Stream, StreamExt as _};
     use roundelay_client::api::Failure;
     use tokio::time::timeout;

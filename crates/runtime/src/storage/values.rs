@@ -190,7 +190,8 @@ impl Store for Writer {
 
     fn write(&mut self, is_last: bool) -> Result<(), StorageError> {
         // Nothing lingers once a write has failed, so the next report is that of a write, too.
-        let is_awaited = is_last || !self.waiting.is_empty() || self.is_failing.load(Ordering::Relaxed);
+        let is_awaited =
+            is_last || !self.waiting.is_empty() || self.is_failing.load(Ordering::Relaxed);
         let is_due = self.due.is_some_and(|due| is_awaited || due <= Instant::now());
         if !is_due && self.batch.is_none() {
             return Ok(());

@@ -225,7 +225,9 @@ impl Values {
         // The disk gets the values of the earlier batch before it loses that batch.
         self.commit(cx);
 
-        let Sequence { member: Some(member), requests, recent, .. } = &mut *self.sequence else { return };
+        let Sequence { member: Some(member), requests, recent, .. } = &mut *self.sequence else {
+            return;
+        };
         member.accepted += 1;
         member.proposer = from;
         if let Some(outcomes) = outcomes {

@@ -110,7 +110,8 @@ fn member_remembers_a_batch_whose_commit_it_has_missed() {
             node.machine.on_view(Some((1, &members)), id(0), &mut cx);
         }
 
-        let value = Value::new(topic(0), Version::new(counter, writer), name(1), 1, Some("x".into()));
+        let value =
+            Value::new(topic(0), Version::new(counter, writer), name(1), 1, Some("x".into()));
         let step = Step::Propose { round, values: Some(vec![Arc::new(value)]), outcomes: None };
         receive(&mut node, 1, Message::Sequence { view, step });
     };
