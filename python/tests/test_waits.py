@@ -44,9 +44,8 @@ def hang(_request: _api.Proto, context: grpc.ServicerContext) -> object:
 
 def call(function: str, /, **options: object) -> object:
     parameters = inspect.signature(getattr(roundelay, function)).parameters
-    required = {
-        name: 60 if name == "ttl" else "a" for name, it in parameters.items() if it.default is it.empty
-    }
+    samples = {"ttl": 60, "payloads": ["a"]}
+    required = {name: samples.get(name, "a") for name, it in parameters.items() if it.default is it.empty}
 
     result = getattr(roundelay, function)(**required | options)
     if isinstance(result, AbstractContextManager):

@@ -88,7 +88,7 @@ def publish(
 
 
 def publish_all(topic: str, payloads: Iterable[bytes | str], options: WriteOptions) -> Steps[None]:
-    if isinstance(payloads, str | bytes | bytearray | memoryview):
+    if isinstance(payloads, str | bytes | bytearray | memoryview) or not isinstance(payloads, Iterable):
         raise TypeError("payloads must be several messages, such as a list; use publish() for one")
 
     # The caller's own thread runs its iterator, and a bad payload is found before any message is sent.
