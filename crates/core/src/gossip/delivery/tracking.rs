@@ -71,7 +71,7 @@ pub(crate) struct Tracking {
 struct Followed {
     /// The nodes that have received the rumor, this one included.
     received: BTreeSet<NodeId>,
-    /// The nodes that were alive in the last round and have not received it.
+    /// The nodes that were alive in the last round and have not received it. Empty before the first round.
     missing: BTreeSet<NodeId>,
     round: u32,
     /// None before the first round.
@@ -121,7 +121,7 @@ impl Tracking {
 
         if is_new {
             let mut followed = Followed::new(shared.own.node);
-            followed.expect(live_nodes(membership.as_deref(), shared));
+            followed.expect(live_nodes(membership.as_deref(), &shared.neighbors));
             self.followed.insert(sequence, followed);
 
             if self.turns.admit(sequence, cx.now()) {
@@ -307,7 +307,7 @@ impl Tracking {
             // Members may have joined or left.
             let followed =
                 self.followed.get_mut(&sequence).expect("only followed rumors have turns");
-            followed.expect(live_nodes(membership.as_deref(), shared));
+            followed.expect(live_nodes(membership.as_deref(), &shared.neighbors));
 
             self.begin_round(sequence, membership.as_deref_mut(), shared, cx);
             self.report_coverage(sequence, membership.as_deref(), &shared.neighbors, cx);
@@ -348,6 +348,12 @@ impl Tracking {
     ) {
         let Some(followed) = self.followed.get_mut(&sequence) else { return };
 
+        // Thousands of rumors can wait for their first turn, so they keep no list of all nodes.
+        let is_unasked = followed.turn.is_none();
+        if is_unasked {
+            followed.expect(live_nodes(membership, neighbors));
+        }
+
         // The publisher does not have to wait for nodes that are gone. With more missing nodes, it
         // has to wait anyway.
         if followed.missing.len() <= MISSING_MAX {
@@ -363,6 +369,9 @@ impl Tracking {
             lacking: followed.missing.len(),
             missing: followed.missing.iter().take(MISSING_MAX).copied().collect(),
         });
+        if is_unasked {
+            followed.missing.clear();
+        }
     }
 }
 
@@ -444,10 +453,10 @@ impl Question {
     }
 }
 
-fn live_nodes(membership: Option<&Membership>, shared: &Shared) -> BTreeSet<NodeId> {
+fn live_nodes(membership: Option<&Membership>, neighbors: &NeighborTable) -> BTreeSet<NodeId> {
     match membership {
         Some(membership) => membership.members().announced().collect(),
-        None => shared.neighbors.active_ids().collect(),
+        None => neighbors.active_ids().collect(),
     }
 }
 

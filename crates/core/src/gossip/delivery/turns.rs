@@ -19,6 +19,8 @@ pub(super) struct Turns {
     open: BTreeSet<(Time, u64)>,
     /// The rumors that wait for their first question.
     unasked: BTreeSet<u64>,
+    /// The newest and the oldest of them alternate, so a burst holds up no later rumor, and none waits for ever.
+    took_newest: bool,
     /// All other rumors, and when their next question is due.
     asked: BTreeSet<(Time, u64)>,
 }
@@ -46,7 +48,9 @@ impl Turns {
     pub(super) fn take_due(&mut self, now: Time) -> Option<u64> {
         self.close_old(now);
         if !self.unasked.is_empty() && self.open.len() < OPEN_MAX {
-            return self.unasked.pop_first();
+            self.took_newest = !self.took_newest;
+            let unasked = &mut self.unasked;
+            return if self.took_newest { unasked.pop_last() } else { unasked.pop_first() };
         }
 
         let is_due = self.has_room_to_repeat() && self.asked.first()?.0 <= now;
@@ -89,5 +93,25 @@ impl Turns {
         while self.open.first().is_some_and(|(began, _)| *began + OPEN_TIME <= now) {
             self.open.pop_first();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rumor_behind_a_burst_gets_the_next_turn() {
+        let mut turns = Turns::default();
+        let later = Time::ZERO + OPEN_TIME;
+        for sequence in 1..=8193 {
+            if turns.admit(sequence, Time::ZERO) {
+                turns.note_asked(sequence, Turn { began: Time::ZERO, next: later });
+            }
+        }
+
+        assert_eq!(turns.take_due(Time::ZERO), None);
+        assert_eq!(turns.take_due(later), Some(8193));
+        assert_eq!(turns.take_due(later), Some(1025));
     }
 }
