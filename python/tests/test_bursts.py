@@ -53,6 +53,12 @@ def _two_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
+def _room_for_two(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only their bytes limit the calls that publish."""
+    monkeypatch.setattr(_turns, "BYTES_MAX", 2 * _turns.BYTES_MIN)
+
+
+@pytest.fixture
 def started(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, object]]]:
     """The method and the fields of each request, in the order in which the client sends them."""
     started = []
@@ -65,6 +71,7 @@ def begin(calls: Iterable[Awaitable[object]]) -> Awaitable[list[object]]:
     return asyncio.gather(*calls, return_exceptions=True)
 
 
+@pytest.mark.usefixtures("_room_for_two")
 def test_queued_call_ends_without_being_sent(fake: FakeAgent, gate: Gate) -> None:
     async def main() -> None:
         calls = [asyncio.create_task(aio.publish("rows", text)) for text in ("a", "b", "cancelled", "c")]
@@ -109,11 +116,12 @@ def test_queue_limits_the_bytes_under_way(
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("wait", [None, "all"])
 def test_messages_are_published_while_earlier_ones_wait_for_other_machines(
-    fake: FakeAgent, gate: Gate, started: list[tuple[str, dict[str, object]]]
+    wait: _writes.Audience | None, fake: FakeAgent, gate: Gate, started: list[tuple[str, dict[str, object]]]
 ) -> None:
     async def main() -> None:
-        calls = begin(aio.publish("rows", str(row), wait="all", timeout=600) for row in range(10))
+        calls = begin(aio.publish("rows", str(row), wait=wait, timeout=600) for row in range(10))
         await gate.holds(10)
         gate.open.set()
         await calls
@@ -191,6 +199,7 @@ def test_write_does_not_overtake_one_that_asks_for_the_status(
     assert [fields["payload"] for method, fields in started if method == "Publish"] == [b"1", b"2", b"3"]
 
 
+@pytest.mark.usefixtures("_room_for_two")
 def test_queue_waits_for_an_agent_that_restarts(
     fake: FakeAgent, gate: Gate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -278,6 +287,7 @@ def test_burst_arrives_once_across_a_restart(local: Machine, remote: str, topic:
     assert roundelay.send("after", agent=remote) == start + 101
 
 
+@pytest.mark.usefixtures("_room_for_two")
 def test_queue_ends_with_the_wait_for_a_frozen_agent(
     fake: FakeAgent, gate: Gate, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -6,7 +6,7 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent
+from fakes import FakeAgent, refuse
 from roundelay import _api, _writes, aio
 
 
@@ -38,6 +38,22 @@ def test_repetition_publishes_only_the_missing_messages(
 
     with pytest.raises(roundelay.OutcomeUnknown, match=r"first 2 messages are published.*another content"):
         roundelay.publish_all(topic, list("abx"), id="import")
+
+
+def test_batch_that_a_stopping_agent_refuses_may_be_published(fake: FakeAgent) -> None:
+    is_repeated = []
+
+    def stop(request: _api.Proto, context: grpc.ServicerContext) -> None:
+        is_repeated.append(request.id.HasField("repetition"))
+        if len(is_repeated) == 1:
+            refuse(request, context)
+        context.set_trailing_metadata((("roundelay-outcome", "refused"),))
+        context.abort(grpc.StatusCode.FAILED_PRECONDITION, "another group")
+
+    fake.methods["PublishStream"] = stop
+    with pytest.raises(roundelay.OutcomeUnknown, match="leaving"):
+        roundelay.publish_all("news", ["a", "b"], timeout=60)
+    assert is_repeated == [False, True]
 
 
 def test_one_text_is_no_list_of_messages() -> None:

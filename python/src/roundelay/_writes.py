@@ -236,6 +236,7 @@ class _Write:
         limit = self._deadline.limit()
         if self._audience is not None:
             limit = self._deadline.with_margin()
+        if self._audience is not None or self._method == "Publish":
             # The agent publishes the message at once. A slow machine delays only the answer, and must not
             # keep the next messages from the other machines.
             self._turn.step_aside()
@@ -276,7 +277,6 @@ class _Batches(_Write):
         super().__init__("PublishStream", {"topic": topic}, options)
         self._payloads = payloads
         self._published = 0
-        self._is_offered = False
 
     def all_steps(self) -> Steps[None]:
         while self._published < len(self._payloads):
@@ -301,13 +301,10 @@ class _Batches(_Write):
         self._fields = {**self._fields, "payloads": batch[: self._count]}
         self._id["number"] = self._published + 1
         self._attempt = None
-        self._is_offered = False
 
     def _ask(self, details: Fields) -> Steps[_api.Proto]:
-        # An agent that stops can refuse the call after it has published the messages.
-        details = {**details, "is_sequential": True} | ({"is_new": False} if self._is_offered else {})
-        self._is_offered = True
-        return self._retry.ask(self._method, self._message(details), self._deadline.limit(), _explained_batch)
+        batch = self._message({**details, "is_sequential": True})
+        return self._retry.ask(self._method, batch, self._deadline.limit(), _explained_batch)
 
 
 class _Change(_Write):
@@ -373,4 +370,7 @@ def _explained_batch(address: str) -> Iterator[None]:
             # These refuse one message, and the earlier ones of the call are published.
             if failed.code in (Code.ALREADY_EXISTS, Code.RESOURCE_EXHAUSTED):
                 raise Final(OutcomeUnknown(failed.details)) from None
+            # An agent that stops can refuse the call after it has published the messages.
+            if failed.code == Code.UNAVAILABLE and _api.is_refusal(failed):
+                raise OutcomeUnknown(failed.details) from None
             raise
