@@ -27,7 +27,6 @@ use axum::{
 use feed::Source;
 use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
-use roundelay::Topic;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::{
     api::v1,
@@ -280,7 +279,12 @@ async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendReques
 }
 
 async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    sent(&front, front.messages.publish(Topic::default(), request.text.into())).await
+    let message = v1::PublishRequest { payload: request.text.into(), ..<_>::default() };
+    let publish = Box::pin(front.messages.publish_plain(message, || ()));
+    sent(&front, async {
+        publish.await.map(|it| it.sequence).map_err(|error| error.message().to_owned())
+    })
+    .await
 }
 
 async fn sent<E: Display>(

@@ -6,7 +6,7 @@ use std::{collections::VecDeque, iter, sync::Arc};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::Status;
 
-/// The most messages in one [`window`].
+/// The most messages in one [`window`]. A pipe that publishes counts each of its batches as one.
 pub(super) const WINDOW: usize = 4096;
 /// The limits of a batch, unless its first message is larger. So a message that is too large is refused alone.
 pub(super) const MESSAGES_MAX: usize = 256;

@@ -13,8 +13,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const UNCONFIRMED: &str = "no other agent has confirmed the message within 30 s; it keeps spreading, but is lost if this \
-                           agent ends first. `roundelay doctor` shows which agents are missing, and `--wait 1` waits \
-                           for none";
+                           agent ends first. `roundelay doctor` shows which agents are missing, `roundelay forget` \
+                           removes one that is gone for good, and `--wait 1` waits for none";
 const NO_ROOM: &str = "the message is not published, because this agent keeps only 64 MiB of messages that no other \
                        agent has, and none has taken any for 30 s; `roundelay doctor` shows which agents are missing";
 

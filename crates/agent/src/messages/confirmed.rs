@@ -5,6 +5,7 @@
 
 use super::{
     Messages,
+    confirmations::Confirmation,
     holder::Holder,
     publishing::{Publisher, pattern_error, retain_error},
     repetition::undecidable,
@@ -154,7 +155,7 @@ impl Messages {
         self.admit(Need::RetainConfirmed).await?;
 
         let lost_counter = id.as_ref().and_then(|id| id.repetition).map(|_| began_ms);
-        let mut publisher = Publisher::open(self, id, retention).await?;
+        let mut publisher = Publisher::open(self, id, retention, Confirmation::None).await?;
         let id = publisher.next_id(&topic)?;
         let earlier = publisher.earlier(id, &payload)?;
         publisher.check_expiry(id.filter(|_| earlier.is_none()))?;

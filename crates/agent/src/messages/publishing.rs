@@ -48,6 +48,7 @@ impl Publisher {
         messages: &Arc<Messages>,
         id: Option<v1::MessageId>,
         retention: Retention,
+        confirmation: Confirmation,
     ) -> Result<Self, Status> {
         if let Some(id) = id.as_ref().filter(|id| !id.is_new) {
             let log = messages.unless_closed(messages.rumors.open_caught_up()).await?;
@@ -68,7 +69,7 @@ impl Publisher {
 
         let expiry = ExpiryCheck::new(id.as_ref());
         let messages = Arc::clone(messages);
-        Ok(Self { messages, retention, id, expiry, confirmation: Confirmation::None, kept: None })
+        Ok(Self { messages, retention, id, expiry, confirmation, kept: None })
     }
 
     /// Opens the publisher of a stream, as its first batch says.
@@ -77,8 +78,7 @@ impl Publisher {
         first: &v1::PublishBatch,
     ) -> Result<Self, Status> {
         let confirmation = Confirmation::new(!first.waits_for_nobody, first.is_patient);
-        let publisher = Self::open(messages, first.id.clone(), Retention::None).await?;
-        Ok(Self { confirmation, ..publisher })
+        Self::open(messages, first.id.clone(), Retention::None, confirmation).await
     }
 
     /// The id of the next message, if that is on this topic.
@@ -230,9 +230,9 @@ impl Messages {
         let topic = to_topic(&topic)?;
         self.admit(Need::Publish).await?;
 
-        let mut publisher = Publisher::open(self, id, retention).await?;
         let is_value = retention != Retention::None;
-        publisher.confirmation = Confirmation::new(!is_value && audience.is_none(), is_patient);
+        let confirmation = Confirmation::new(!is_value && audience.is_none(), is_patient);
+        let mut publisher = Publisher::open(self, id, retention, confirmation).await?;
 
         let id = publisher.next_id(&topic)?;
         let mut earlier = publisher.earlier_sequence(id, &payload)?;

@@ -101,10 +101,10 @@ async fn refusal_covers_unanswered_messages() {
 #[test]
 fn small_rumors_take_little_memory() {
     let group = agents(1, 0);
-    // With --wait, each line is a call with a buffer of its own.
-    group.spawn(0, "publish log --wait 1").pipe(&numbers(10)).ok();
+    // With --wait all, each line is a call with a buffer of its own.
+    group.spawn(0, "publish log --wait all").pipe(&numbers(10)).ok();
     let before = group[0].memory("RssAnon");
-    group.spawn(0, "publish log --wait 1").pipe(&numbers(1000)).ok();
+    group.spawn(0, "publish log --wait all").pipe(&numbers(1000)).ok();
     let grown = group[0].memory("RssAnon").saturating_sub(before);
     assert!(grown < 3000, "{grown} KiB");
 }
