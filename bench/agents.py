@@ -50,14 +50,13 @@ class Group:
             agent.process.wait_until(partial(agent.grants_lock, self.client))
 
     def restart_last(self) -> Agent:
-        """Kills the newest agent, starts it again, and waits until it has granted a lock."""
+        """Kills the newest agent, and starts it again. Does not wait for it."""
         old = self.agents.pop()
         old.process.kill()
         old.process.reap()
 
         agent = Agent(old.address, self._trial.start(*self._last_command))
         self.agents.append(agent)
-        agent.process.wait_until(partial(agent.grants_lock, self.client))
         return agent
 
     def megabytes(self, field: str = "VmRSS") -> float:

@@ -42,6 +42,7 @@ def replay(trial: Trial, lines: int) -> Figures:
     agent = group.restart_last()
     verify(int(trial.run(*read, "--count", 1, "--timeout", "1m")) == 0, "the first line is gone")
     start_s = time.perf_counter() - began
+    agent.process.wait_until(lambda: agent.grants_lock(group.client))
 
     output = trial.home / "output"
     began = time.perf_counter()

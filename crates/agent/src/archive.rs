@@ -25,12 +25,17 @@ mod writing;
 
 pub(crate) use reading::Depth;
 
-use crate::{group::GroupState, message_log::MessageLog, options::Options};
+use crate::{
+    group::GroupState,
+    message_log::MessageLog,
+    options::{Options, Retention},
+};
 use roundelay::{Node, host::thread::spawn_blocking};
 use roundelay_client::api::v1;
 use roundelay_program::Shutdown;
 use std::{
     io,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
@@ -51,12 +56,21 @@ pub(crate) struct Archive {
     generation: AtomicU64,
     /// Whether the store takes the new messages of the log.
     is_writing: AtomicBool,
+    /// The first position that the log and the node have to keep, because the store lacks it.
+    unwritten: Arc<AtomicU64>,
     /// Makes the archive look for missing messages.
     fetch_wanted: Arc<Notify>,
     /// The number of attempts to leave that are under way.
     departures: AtomicUsize,
     read_limits: backlog::Limits,
     closing: Shutdown,
+}
+
+/// Returns the last position in the archive of a data directory, or 0 if that is unknown.
+pub(crate) async fn last_archived(data_dir: &Path) -> u64 {
+    let store = Store::new(data_dir, Retention::default());
+    let last = spawn_blocking(move || store.last_on_disk()).await;
+    last.ok().and_then(Result::ok).unwrap_or(0)
 }
 
 impl Archive {
@@ -70,6 +84,8 @@ impl Archive {
         let settings = options.data_dir.as_deref().zip(options.retention);
         let store = settings.map(|(dir, retention)| Store::new(dir, retention));
 
+        let unwritten = log.bookmark(if store.is_some() { 0 } else { u64::MAX });
+
         Self {
             node,
             group,
@@ -78,6 +94,7 @@ impl Archive {
             summary: watch::Sender::default(),
             generation: AtomicU64::new(0),
             is_writing: AtomicBool::new(false),
+            unwritten,
             fetch_wanted: Arc::default(),
             departures: AtomicUsize::new(0),
             read_limits: backlog::Limits::new(),
@@ -95,6 +112,7 @@ impl Archive {
             let observing = async {
                 self.node.wait_role(true).await;
                 self.is_writing.store(false, Ordering::Relaxed);
+                self.keep_from(None);
             };
 
             self.node.wait_role(false).await;

@@ -217,7 +217,7 @@ impl MessageLog {
         self.stored().doubt = 0..0;
     }
 
-    /// Completes when the messages since this call fill a good part of the history of the node.
+    /// Completes when the messages since this call fill a good part of the log.
     pub(crate) fn next_burst(&self) -> impl Future<Output = ()> + use<> {
         let mut end = self.end.subscribe();
         let before = *end.borrow();
@@ -240,9 +240,8 @@ impl MessageLog {
         bookmark
     }
 
-    /// Moves a bookmark, and frees the messages that only it has kept. Otherwise the next message would free them.
-    pub(crate) fn release(&self, bookmark: &AtomicU64, position: u64) {
-        bookmark.store(position, Ordering::Relaxed);
+    /// Frees the messages that a bookmark has passed. Otherwise the next message would free them.
+    pub(crate) fn trim(&self) {
         self.stored().trim();
     }
 

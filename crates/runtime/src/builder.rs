@@ -196,6 +196,13 @@ impl Builder {
         self
     }
 
+    /// Starts the node as after [`Node::keep_after`]. The first reader then gets those messages from the durable log.
+    #[doc(hidden)]
+    pub fn keep_after(mut self, position: u64) -> Self {
+        self.options.keeps_after = Some(position);
+        self
+    }
+
     /// Lets members catch up from a snapshot, for applications that derive a state from the total order. Set this on
     /// all members.
     ///

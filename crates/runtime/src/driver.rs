@@ -156,8 +156,17 @@ impl Driver {
         Self { peers, requests, executor, clock, alarm, first_source: 0, shared }
     }
 
-    async fn run(mut self, sockets: Sockets, role_settings: Vec<roles::Command>) {
+    async fn run(
+        mut self,
+        sockets: Sockets,
+        role_settings: Vec<roles::Command>,
+        keeps_after: Option<u64>,
+    ) {
         self.executor.start(role_settings);
+        if let Some(position) = keeps_after {
+            self.executor.keep_after(position);
+        }
+
         let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
 
         while !self.executor.has_stopped() {

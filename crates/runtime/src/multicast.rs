@@ -7,7 +7,7 @@ use crate::{
     error::SendError,
     label::Facts,
     node::Node,
-    request::Submit,
+    request::{Request, Submit},
     shared::Shared,
 };
 use bytes::Bytes;
@@ -66,6 +66,13 @@ impl Node {
             taken: Items::new(),
             facts: Facts::default(),
         }
+    }
+
+    /// Retains the messages after this position beyond their usual number, also in the durable log, because the application
+    /// has yet to save them. [`Limits::history_bytes_max`](crate::Limits::history_bytes_max) still applies.
+    #[doc(hidden)]
+    pub fn keep_after(&self, position: u64) {
+        self.requests().send_now(Request::KeepAfter(position));
     }
 
     /// Returns the retained messages, oldest first. Their positions have a gap wherever this node has

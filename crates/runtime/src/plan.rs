@@ -50,6 +50,7 @@ pub(crate) struct Options {
     pub(crate) check_join: Option<Vec<String>>,
     pub(crate) durable: bool,
     pub(crate) waits_for_room: bool,
+    pub(crate) keeps_after: Option<u64>,
     pub(crate) snapshots: bool,
     pub(crate) is_throwaway: bool,
     pub(crate) evict_slow: Option<Duration>,

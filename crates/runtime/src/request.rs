@@ -49,6 +49,8 @@ pub(crate) enum Request {
     AllowAbsent,
     /// Recovers the group without a quorum.
     Force { command: Box<roundelay_core::stack::Command>, reply: Reply<View, change::ForceError> },
+    /// Retains the ordered messages after this position.
+    KeepAfter(u64),
     /// Changes the size of the group, or chooses the group to observe.
     Roles(roles::Command),
     /// Acquires a lock. The ticket identifies the request, and later its guard.

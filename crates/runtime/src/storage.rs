@@ -490,7 +490,12 @@ fn make_private(dir: &Path) -> Result<()> {
             file::make_private(&entry.path());
             // Old data that this user cannot list must not stop the node.
             let _ = make_private(&entry.path());
-        } else if name == file::ARCHIVE || (!is_dir && is_data_file(name)) {
+        } else if name == file::ARCHIVE {
+            file::make_private(&entry.path());
+            for segment in fs::read_dir(entry.path()).into_iter().flatten().flatten() {
+                file::make_private(&segment.path());
+            }
+        } else if !is_dir && is_data_file(name) {
             file::make_private(&entry.path());
         }
     }

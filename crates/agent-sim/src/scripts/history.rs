@@ -29,8 +29,14 @@ fn text(sender: &str, position: u64) -> String {
 }
 
 impl Fleet {
-    /// Sends messages that name their sender and the expected position, and waits until the agents have written them.
+    /// Like [`Self::send_burst`], and waits until the agents have written the messages.
     fn send_numbered(&mut self, at: usize, positions: RangeInclusive<u64>) {
+        self.send_burst(at, positions);
+        self.wait(secs(2));
+    }
+
+    /// Sends messages that name their sender and the expected position.
+    fn send_burst(&mut self, at: usize, positions: RangeInclusive<u64>) {
         let payloads = positions.clone().map(|it| text(self.name(at), it).into()).collect();
         let batch = v1::SendBatch { payloads, ..<_>::default() };
 
@@ -45,7 +51,6 @@ impl Fleet {
             got
         });
         assert!(got.into_iter().eq(positions));
-        self.wait(secs(2));
     }
 
     /// Starts to read up to a position, and checks each message. Returns the gaps.
@@ -137,6 +142,25 @@ fn history_survives_a_power_failure_of_all_machines() {
         let history = fleet.history(2);
         assert_eq!((history.oldest, history.bytes / 100_000), (1, 3));
     });
+}
+
+#[test]
+fn burst_survives_a_power_failure_before_it_is_archived() {
+    for machines in [1, 3] {
+        on_fleet(Setup { disk_delay: millis(200), ..durable(machines) }, |fleet| {
+            fleet.send_numbered(0, 1..=10);
+            fleet.send_burst(0, 11..=LONG);
+
+            (0..machines).for_each(|at| fleet.cut_power(at));
+            let archived: u64 =
+                fleet.segments(0).iter().map(|path| fs::metadata(path).unwrap().len()).sum();
+            assert!(archived < (LONG - MEMORY) * MESSAGE_BYTES as u64, "{archived}");
+
+            fleet.start_all(&fleet.present());
+            fleet.send_numbered(0, LONG + 1..=LONG + 1);
+            assert_eq!(fleet.gaps_up_to(0, LONG + 1), []);
+        });
+    }
 }
 
 #[test]
@@ -232,12 +256,15 @@ fn damaged_segment_is_fetched_again() {
 #[test]
 fn damaged_only_copy_is_a_gap() {
     on_fleet(durable(1), |fleet| {
+        // The segments are small then.
+        fleet.restart_with("--history-size=1MB");
         fleet.send_numbered(0, 1..=LONG);
         fleet.stop(&[0]);
         fleet.damage_oldest_segment(0);
 
         fleet.start_all(&[0]);
-        assert_eq!(fleet.gaps_up_to(0, LONG), [1..=LONG - MEMORY]);
+        let gaps = fleet.gaps_up_to(0, LONG);
+        assert!(matches!(&gaps[..], [gap] if *gap.start() == 1 && *gap.end() < 200), "{gaps:?}");
     });
 }
 

@@ -5,6 +5,7 @@ use super::{
     backlog::{Backlog, Turn},
     blocks,
     members::{BATCH_BYTES_MAX, Connection, Member},
+    store::Summary,
 };
 use crate::{
     group::route::{GROUP_TIMEOUT, RETRY_DELAY},
@@ -220,9 +221,8 @@ impl Archive {
             // An agent that is neither durable nor an observer is in a group without archives.
             let may_have_members = self.store.is_some() || self.node.observes();
             let is_open = answer.is_partial || (members.is_none() && may_have_members);
-            let is_settled =
-                self.is_readable() && positions.start < self.summary.borrow().complete_before;
-            if !blocks::is_gap(&answer.found) || !is_open || is_settled {
+            if !blocks::is_gap(&answer.found) || !is_open || self.is_settled(positions.start).await
+            {
                 return Ok(answer.found);
             }
 
@@ -237,6 +237,21 @@ impl Archive {
                 _ => sleep(RETRY_DELAY + began.elapsed() / 4).await,
             }
         }
+    }
+
+    /// Whether the members are known to lack this position, so that a reader need not wait for them.
+    async fn is_settled(&self, position: u64) -> bool {
+        let Summary { is_new, complete_before, .. } = *self.summary.borrow();
+        if !self.is_readable() {
+            return false;
+        }
+        if !is_new {
+            return position < complete_before;
+        }
+
+        // The gap is from the log of an earlier release, whose members had no archives.
+        let last = self.node.last_view().await.filter(|_| self.node.view().is_none());
+        last.is_some_and(|last| last.stored > 0 && !last.has_left)
     }
 
     /// Asks one member after the other, until one has the first of these positions.

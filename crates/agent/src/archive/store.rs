@@ -54,6 +54,8 @@ pub(super) struct Store {
     lacks_room: bool,
     /// Whether the group has confirmed the positions that an earlier instance has stored.
     is_confirmed: bool,
+    /// Whether the directory is missing. The first view creates it.
+    is_new: bool,
 }
 
 #[derive(Clone, Default)]
@@ -61,6 +63,8 @@ pub(super) struct Summary {
     pub(super) held: RangeSet<u64>,
     pub(super) bytes: u64,
     pub(super) lacks_room: bool,
+    /// Whether the agent has never been a member with an archive.
+    pub(super) is_new: bool,
     /// No member had a message for any hole before this position.
     pub(super) complete_before: u64,
 }
@@ -80,6 +84,7 @@ impl Store {
             is_searched: false,
             lacks_room: false,
             is_confirmed: false,
+            is_new: false,
         }
     }
 
@@ -103,7 +108,20 @@ impl Store {
         }
 
         self.prefix = prefix;
+        self.is_new = !self.dir().exists();
         Ok(())
+    }
+
+    /// Returns the last position on disk, or 0, before the group is known.
+    pub(super) fn last_on_disk(&self) -> io::Result<u64> {
+        for (name, path) in self.files()?.into_iter().rev() {
+            if let Some((_, name)) = name.split_once('-')
+                && let Some(segment) = Segment::load(path, name)?
+            {
+                return Ok(segment.positions.end.saturating_sub(1));
+            }
+        }
+        Ok(0)
     }
 
     /// Prepares for new messages. The order of the group was at `next` when this instance joined it.
@@ -114,6 +132,10 @@ impl Store {
             self.truncate(next)?;
             self.remove_unused()?;
             self.is_confirmed = true;
+            self.is_new = false;
+
+            // The first write reports a failure.
+            drop(self.create_dir());
         }
         Ok(())
     }
@@ -286,6 +308,7 @@ impl Store {
             held,
             bytes: self.bytes_from(0),
             lacks_room: self.lacks_room,
+            is_new: self.is_new,
             complete_before: if self.is_complete { end } else { 0 },
         }
     }
@@ -321,9 +344,7 @@ impl Store {
             _ => {}
         }
 
-        // A data directory that was moved away must not appear again.
-        fs::metadata(&self.data_dir)?;
-        file::create_dir(&self.dir())?;
+        self.create_dir()?;
 
         // A start reads the open segments, so only the newest one stays open beside the new one.
         let newest = self.segments.last_key_value().map_or(0, |(first, _)| *first).max(position);
@@ -426,6 +447,12 @@ impl Store {
         let named =
             |entry: fs::DirEntry| (entry.file_name().to_string_lossy().into(), entry.path());
         entries.map(|entry| entry.map(named)).collect()
+    }
+
+    fn create_dir(&self) -> io::Result<()> {
+        // A data directory that was moved away must not appear again.
+        fs::metadata(&self.data_dir)?;
+        file::create_dir(&self.dir())
     }
 
     fn dir(&self) -> PathBuf {

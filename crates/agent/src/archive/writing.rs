@@ -1,19 +1,14 @@
 //! Copies new messages from the log in memory to the store.
 //!
-//! The durable log of the node has the last messages, too, and delivers them again after a restart. So this can wait for
-//! a large batch, and no send waits for its sync.
+//! The node keeps them in its durable log until the store has synced them, and delivers them again after a restart. So this
+//! can wait for a large batch, and no send waits for its sync.
 
 use super::{Archive, blocks, members::Connection, store::Store};
 use crate::message_log::{Cursor, Portion};
 use prost::Message as _;
 use roundelay::host::{clock::wall_ms, disk};
 use roundelay_client::api::v1;
-use std::{
-    future::pending,
-    io,
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
+use std::{future::pending, io, sync::atomic::Ordering, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// The time between two writes, unless many messages arrive. The limits are checked as often.
@@ -28,7 +23,7 @@ impl Archive {
 
         if keeps_history && self.is_writing.load(Ordering::Relaxed) {
             // The next instance gets these messages from the durable log, or from the members.
-            drop(self.write_pending(&AtomicU64::default()).await);
+            drop(self.write_pending().await);
         }
         if let Some(store) = &self.store {
             drop(store.lock().await);
@@ -37,8 +32,6 @@ impl Archive {
 
     /// Waits for a view, and then writes and fetches until the positions of the log start again.
     pub(super) async fn run_as_member(&self) {
-        // The log keeps its messages from here on while it has memory.
-        let bookmark = self.log.bookmark(0);
         // An agent shows its messages in the status even if it never finds its group.
         self.node.brief_status().await;
         drop(self.with_store(|_| Ok(())).await);
@@ -47,16 +40,25 @@ impl Archive {
         let Some(begin) = self.log.begin().await else { return pending().await };
         if let Err(error) = self.begin_writing(begin).await {
             self.warn(&error);
-            self.log.release(&bookmark, u64::MAX);
+            self.keep_from(None);
             return sleep(30 * INTERVAL).await;
         }
 
         tokio::select! {
             biased;
-            () = self.keep_writing(&bookmark) => {}
+            () = self.keep_writing() => {}
             () = self.keep_fetching() => {}
         }
         self.is_writing.store(false, Ordering::Relaxed);
+    }
+
+    /// Makes the log and the node keep the messages from this position on, within their limits of memory.
+    pub(super) fn keep_from(&self, next: Option<u64>) {
+        let next = next.unwrap_or(u64::MAX);
+        if self.unwritten.swap(next, Ordering::Relaxed) != next {
+            self.node.keep_after(next - 1);
+            self.log.trim();
+        }
     }
 
     /// Removes all that may contradict the order which this instance has joined at `begin`.
@@ -70,19 +72,21 @@ impl Archive {
         })
         .await?;
 
+        // The node of a new group keeps nothing until it is asked again, even for the same position.
+        self.unwritten.store(0, Ordering::Relaxed);
         self.generation.store(begin.generation, Ordering::Relaxed);
         self.is_writing.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    async fn keep_writing(&self, bookmark: &AtomicU64) {
+    async fn keep_writing(&self) {
         let mut has_warned = false;
         self.log.wait_for(1).await;
 
         while self.has_generation_of_log() {
             let burst = self.log.next_burst();
 
-            match self.write_pending(bookmark).await {
+            match self.write_pending().await {
                 Ok(()) => {
                     has_warned = false;
                     drop(timeout(INTERVAL, burst).await);
@@ -99,13 +103,13 @@ impl Archive {
     }
 
     /// Writes the messages that the log has now, as far as the disk has room.
-    async fn write_pending(&self, bookmark: &AtomicU64) -> io::Result<()> {
+    async fn write_pending(&self) -> io::Result<()> {
         let generation = self.generation.load(Ordering::Relaxed);
         let last = self.log.last();
         let mut next = self.with_store(trim).await?;
 
         loop {
-            self.log.release(bookmark, next.unwrap_or(u64::MAX));
+            self.keep_from(next);
             let Some(position) = next.filter(|next| *next <= last) else { return Ok(()) };
 
             let cursor = Cursor { generation, position };

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     admission::capacity::Capacity,
+    archive::last_archived,
     args::{Agent, is_file},
     join_list::JoinList,
     messages::rumor_log,
@@ -90,8 +91,15 @@ impl Startup {
         let listen = self.choose_listen_address(args).await?.to_string();
         let guests = entrance.guests.clone();
         let users = Arc::new(entrance.server.admission.access.users.clone());
+        let archived = match args.data_dir.as_deref().filter(|_| retention(args).is_some()) {
+            Some(dir) => Some(last_archived(dir).await),
+            None => None,
+        };
 
         let configure = |mut builder: Builder| {
+            if let Some(position) = archived {
+                builder = builder.keep_after(position);
+            }
             if let Some(listener) = listener {
                 builder = builder.port(listener);
             }
@@ -157,14 +165,13 @@ impl Startup {
         let address = |peer: &Peer| peer.address.to_string();
         let relays = self.routes.iter().flat_map(|routes| &routes.list).map(address);
 
-        let retention = Retention { bytes: args.history_size, age: args.history_age };
         Options {
             listed: self.peers.list.iter().filter(is_shown).cloned().collect(),
             joins: self.listing.joins.iter().take(checked).cloned().collect(),
             list: JoinList::new(&args.join, self.name().as_str()),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
-            retention: (args.durable && !args.observer).then_some(retention),
+            retention: retention(args),
             // No former group looks for a throwaway agent.
             creates_alone: matches!(self.decision, Decision::CreateAlone | Decision::AwaitInit)
                 && !args.dev,
@@ -264,6 +271,12 @@ impl Startup {
         }
         group
     }
+}
+
+/// Returns the limits of the archive, if the agent has one.
+fn retention(args: &Agent) -> Option<Retention> {
+    let limits = Retention { bytes: args.history_size, age: args.history_age };
+    (args.durable && !args.observer).then_some(limits)
 }
 
 #[cfg(test)]

@@ -50,7 +50,8 @@ fn every_number_may_have_blanks_around_it() {
     assert!(numbers.len() > 50, "{}", numbers.len());
 
     for (name, arg) in numbers {
-        let is_accepted = [" 5\r", " 600\r", " 5%\r"].iter().any(|text| parse(&arg, text).is_ok());
+        let texts = [" 5\r", " 600\r", " 5%\r", " 5MB\r"];
+        let is_accepted = texts.iter().any(|text| parse(&arg, text).is_ok());
         assert!(is_accepted, "{name} needs `value_parser = number(..)`");
     }
 }

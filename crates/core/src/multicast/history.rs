@@ -1,7 +1,7 @@
 //! The last delivered messages, for nodes that catch up.
 
 use super::types::{Config, Delivery};
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 
 /// The memory that a delivery takes in addition to its payload, in bytes.
 const DELIVERY_COST: usize = 100;
@@ -15,6 +15,8 @@ pub(super) struct History {
     bytes_max: usize,
     /// Everything after this position is kept regardless of the number of messages.
     held: Option<u64>,
+    /// The same for the application.
+    kept: u64,
 }
 
 impl History {
@@ -25,6 +27,7 @@ impl History {
             messages_max: config.history_messages_max,
             bytes_max: config.history_bytes_max,
             held: None,
+            kept: u64::MAX,
         }
     }
 
@@ -39,6 +42,19 @@ impl History {
     /// a snapshot of this position needs it.
     pub(super) fn hold(&mut self, after: Option<u64>) {
         self.held = after;
+        self.trim();
+    }
+
+    /// Like [`Self::hold`], for the application. Those of the `earlier` deliveries that precede the history return to it.
+    pub(super) fn keep(&mut self, after: u64, earlier: Vec<Delivery>) {
+        self.kept = after;
+
+        for delivery in earlier.into_iter().rev().take_while(|it| it.position > after) {
+            if self.first().is_some_and(|first| delivery.position < first) {
+                self.bytes += delivery.payload.len();
+                self.deliveries.push_front(delivery);
+            }
+        }
         self.trim();
     }
 
@@ -57,9 +73,9 @@ impl History {
         exceeds_limit && !self.is_held()
     }
 
-    /// Whether a snapshot needs the oldest delivery, and there is memory for it.
+    /// Whether a snapshot or the application needs the oldest delivery, and there is memory for it.
     fn is_held(&self) -> bool {
-        let is_needed = self.held.is_some_and(|after| self.first() > Some(after));
+        let is_needed = self.first() > Some(self.held.unwrap_or(u64::MAX).min(self.kept));
         is_needed && self.bytes + self.deliveries.len() * DELIVERY_COST <= self.bytes_max
     }
 

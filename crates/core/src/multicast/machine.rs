@@ -16,6 +16,7 @@ use crate::{
     protocol::{Context, Input, InputOf, Protocol},
     view::{Saved, View},
 };
+use alloc::vec::Vec;
 
 impl Protocol for Multicast {
     type Message = Message;
@@ -63,6 +64,7 @@ impl Protocol for Multicast {
             Input::Command(Command::Snapshot { position, state }) => {
                 self.order_mut().on_snapshot(position, state, cx);
             }
+            Input::Command(Command::Keep { after }) => self.order_mut().on_keep(after),
             Input::Command(Command::Leave) => self.on_leave(cx),
         }
 
@@ -310,6 +312,7 @@ impl Multicast {
     fn on_read(&mut self, bytes: usize, cx: &mut Cx<'_>) {
         let order = self.order_mut();
         order.unread = order.unread.saturating_sub(bytes);
+        order.logged = Vec::new();
 
         self.in_view(|member| member.on_read(cx));
         self.resume_catch_up(cx);

@@ -21,7 +21,14 @@ impl Order {
         }
     }
 
-    /// Delivers the messages of the log again, as far as it has them.
+    /// Keeps the messages that the application has yet to save.
+    pub(super) fn on_keep(&mut self, after: u64) {
+        // Suppose all members deliver a burst that is longer than the history, and lose power before their applications
+        // have saved it. The logs would be trimmed to the history, and no disk would have the beginning of the burst.
+        self.history.keep(after, core::mem::take(&mut self.logged));
+    }
+
+    /// Delivers the last messages of the log again.
     fn read_log(&mut self, entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
         let mut replay = self.open_log(entries, installed);
         // Only the marked messages have a known position (T12): see `deliver_marked`.
@@ -34,7 +41,9 @@ impl Order {
             .filter(|it| it.view == installed.view && it.delivered() > installed.order.position);
         self.delivered_again = last.map(|segment| (segment.view.number, segment.delivered()));
 
-        let history = core::mem::replace(&mut replay.history, History::new(&self.config));
+        let mut history = core::mem::replace(&mut replay.history, History::new(&self.config));
+        self.logged = history.since(0).cloned().collect();
+        history.keep(u64::MAX, Vec::new());
         for delivery in history.since(0) {
             self.report_gap_until(delivery.position - 1, cx);
             self.deliver(delivery.clone(), cx);
@@ -60,7 +69,8 @@ impl Order {
 
     /// Continues the journal after these entries, and returns the state that they lead to.
     fn open_log(&mut self, entries: Vec<LogEntry>, installed: &Value) -> Replay {
-        let history = History::new(&self.config);
+        let mut history = History::new(&self.config);
+        history.keep(0, Vec::new());
         if !is_foreign(&entries, installed) {
             self.journal = Some(Journal::restored(&entries, self.anchor_interval()));
             return Replay::new(entries, history);

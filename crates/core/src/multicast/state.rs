@@ -12,7 +12,7 @@ use super::{
     slow::SlowMembers,
     snapshot::Donation,
     transfers::Transfers,
-    types::{Config, Refusal, Report, Ticket},
+    types::{Config, Delivery, Refusal, Report, Ticket},
     window::Window,
 };
 use crate::{id::NodeId, protocol::Context, tally::Tally, time::Time};
@@ -65,6 +65,8 @@ pub(super) struct Order {
     pub(super) is_record_blank: bool,
     /// The last view of the earlier instance, and the position up to which its messages were delivered from the log.
     pub(super) delivered_again: Option<(u64, u64)>,
+    /// All deliveries in the log of the earlier instance, until the application has had its chance to keep them.
+    pub(super) logged: Vec<Delivery>,
     pub(super) is_leaving: bool,
     pub(super) is_drained: bool,
     pub(super) resent: Tally,
@@ -187,6 +189,7 @@ impl Order {
             journal: config.durable.then(Journal::default),
             replay: None,
             delivered_again: None,
+            logged: Vec::new(),
             is_record_blank: false,
             is_leaving: false,
             is_drained: false,

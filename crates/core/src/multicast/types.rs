@@ -286,6 +286,12 @@ pub enum Command {
         /// For each position, the last [`Pace::underway`] that the member has reported.
         underway: Vec<u64>,
     },
+    /// Keep the messages after this position in the history and in the durable log, as far as the limit in bytes allows.
+    /// The application has not saved them elsewhere. Right after the start, this includes all that the log still has.
+    Keep {
+        /// The last position that the application does not need.
+        after: u64,
+    },
 }
 
 /// A member's view of the progress of the order, sent with its heartbeats (V11).

@@ -389,6 +389,10 @@ impl Executor {
         }
     }
 
+    pub(super) fn keep_after(&mut self, position: u64) {
+        self.command(Command::Order(multicast::Command::Keep { after: position }));
+    }
+
     /// Reports deliveries without a reader as read, so that senders do not have to wait.
     pub(super) fn report_unclaimed(&mut self) {
         while let Some(bytes) = self.application.take_unclaimed() {

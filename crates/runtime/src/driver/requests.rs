@@ -192,6 +192,7 @@ impl RequestHandler {
             Request::AllowAbsent => executor.command(Command::AllowAbsent),
             Request::Force { command, reply } => force(*command, reply, executor),
             Request::FindOtherGroup(reply) => find_other_group(reply, executor),
+            Request::KeepAfter(position) => executor.keep_after(position),
             Request::Roles(command) => executor.command(Command::Roles(command)),
 
             // Locks and jobs.

@@ -72,12 +72,13 @@ pub(super) struct Task {
     pub(super) driver: Driver,
     sockets: Sockets,
     role_settings: Vec<roles::Command>,
+    keeps_after: Option<u64>,
     stop_guard: StopGuard,
 }
 
 impl Task {
     pub(super) async fn run(self) {
-        Box::pin(self.driver.run(self.sockets, self.role_settings)).await;
+        Box::pin(self.driver.run(self.sockets, self.role_settings, self.keeps_after)).await;
         drop(self.stop_guard);
     }
 }
@@ -140,7 +141,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
 
     let node = Node::new(Arc::clone(&shared), requests);
     let role_settings = plan.role_settings();
-    Ok((node, Task { driver, sockets, role_settings, stop_guard: StopGuard(shared) }))
+    let keeps_after = options.keeps_after;
+    Ok((node, Task { driver, sockets, role_settings, keeps_after, stop_guard: StopGuard(shared) }))
 }
 
 /// Creates an instance id from the time in milliseconds, the version of the protocol rules, and 40

@@ -361,6 +361,27 @@ fn trimmed_log_is_sufficient() {
 }
 
 #[test]
+fn log_keeps_what_the_application_has_not_saved() {
+    let mut disk = Disk::new();
+    disk.driver.command(Command::Keep { after: 20 });
+    for _ in 0..200 {
+        disk.send();
+        disk.sync(0);
+    }
+    disk.next_view();
+    disk.sync(0);
+
+    let (mut restarted, _) = restore(0, &disk.view, &disk.cut, disk.entries.clone());
+    assert_eq!(restarted.machine.history(0).count(), 10);
+    restarted.command(Command::Keep { after: 20 });
+    assert!(restarted.machine.history(0).map(|delivery| delivery.position).eq(21..=200));
+
+    disk.driver.command(Command::Keep { after: 200 });
+    disk.sync(0);
+    assert!(disk.entries.len() < 90, "{} entries", disk.entries.len());
+}
+
+#[test]
 fn restarts_do_not_grow_the_log() {
     let mut disk = Disk::new();
     for restarts in 1..=30 {
