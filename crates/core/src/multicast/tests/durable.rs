@@ -7,7 +7,8 @@ use crate::{
 };
 
 fn durable_config(position: usize) -> Config {
-    Config { durable: true, unread_bytes_max: 1 << 30, ..config(position) }
+    let bytes = 1 << 30;
+    Config { durable: true, unread_bytes_max: bytes, history_bytes_max: bytes, ..config(position) }
 }
 
 /// The member at `position` of three.
