@@ -62,6 +62,10 @@ pub(crate) async fn listen(
 
     let wants_earlier = request.start.is_some() || request.once;
     let mut log = if wants_earlier { log.open_caught_up().await } else { log.open().await };
+    // Otherwise its last cursor might name only this instance, which a crash would leave without a witness.
+    if request.once {
+        drop(log.wait_for(|it| it.has_ended || !it.awaits_first_answers()).await);
+    }
     let mut subscription = Subscription::new(request.clone(), &log.borrow(), Now::read())?;
 
     // The end of a call has to include the messages that only other agents remember.

@@ -22,6 +22,9 @@ const NEWEST_NAMED: usize = 4;
 /// An instance id has the time of its start above this many bits.
 const START_SHIFT: u32 = 80;
 
+/// The agents whose stops have an instance in common with a certain stop.
+type Chain<'a> = BTreeSet<&'a str>;
+
 #[derive(Default)]
 pub(crate) struct Continuity {
     covered: BTreeSet<InstanceId>,
@@ -109,19 +112,21 @@ impl Continuity {
     /// Suppose that A has stopped last, and B has then run and crashed. Only the answer of B shows that. So the stops
     /// count only if all members have answered.
     pub(super) fn conclude(&mut self, has_all_members: bool) {
-        let is_complete = |stop: &&Stop| {
-            self.shares_chain(stop) || (has_all_members && self.unaccounted(stop).is_empty())
-        };
-        let complete = self.stops.values().flatten().filter(is_complete);
-        let instances: Vec<_> = complete.flat_map(instances).collect();
+        let mut complete: Vec<&Stop> =
+            self.stops.values().flatten().filter(|stop| self.shares_chain(stop)).collect();
+        for (chain, stops) in self.open_stops() {
+            if has_all_members && self.unaccounted(&chain).is_empty() {
+                complete.extend(stops);
+            }
+        }
+        let instances: Vec<_> = complete.into_iter().flat_map(instances).collect();
 
         self.cover(instances);
     }
 
     /// Returns the agents whose answers could still complete a stop.
     pub(super) fn awaited(&self) -> BTreeSet<String> {
-        let open = self.stops.values().flatten().filter(|stop| !self.shares_chain(stop));
-        let names = open.flat_map(|stop| self.unaccounted(stop));
+        let names = self.open_stops().into_keys().flat_map(|chain| self.unaccounted(&chain));
         names.filter(|name| !self.stops.contains_key(*name)).map(str::to_owned).collect()
     }
 
@@ -133,20 +138,32 @@ impl Continuity {
         instances(stop).any(|instance| self.covered.contains(&instance))
     }
 
-    /// Returns the agents that may know of messages which the stops of this chain lack.
-    fn unaccounted(&self, stop: &Stop) -> Vec<&str> {
+    /// Groups the stops that this agent does not cover yet. Hundreds of them can have the same chain.
+    fn open_stops(&self) -> BTreeMap<Chain<'_>, Vec<&Stop>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for stop in self.stops.values().flatten().filter(|stop| !self.shares_chain(stop)) {
+            groups.entry(self.chain_of(stop)).or_default().push(stop);
+        }
+        groups
+    }
+
+    fn chain_of(&self, stop: &Stop) -> Chain<'_> {
         let own: BTreeSet<_> = instances(stop).collect();
         let stops = self.stops.iter().filter_map(|(name, stop)| Some((name, stop.as_ref()?)));
-        let chain: BTreeMap<_, _> =
-            stops.filter(|(_, stop)| instances(stop).any(|it| own.contains(&it))).collect();
+        let chain = stops.filter(|(_, stop)| instances(stop).any(|it| own.contains(&it)));
+        chain.map(|(name, _)| name.as_str()).collect()
+    }
 
-        let mut others: Vec<&Other> = chain.values().flat_map(|stop| &stop.others).collect();
+    /// Returns the agents that may know of messages which the stops of this chain lack.
+    fn unaccounted(&self, chain: &Chain<'_>) -> Vec<&str> {
+        let stops = chain.iter().filter_map(|name| self.stop_of(name));
+        let mut others: Vec<&Other> = stops.flat_map(|stop| &stop.others).collect();
         others.sort_by_key(|other| (other.instance.id(), other.has_ended()));
         let latest: BTreeMap<_, _> = others.into_iter().map(|it| (&it.name, it)).collect();
 
         // An agent that has ended earlier counts only if its answer shows that it has run again since.
         let may_know_more = |other: &&Other| match self.stops.get(&other.name) {
-            _ if chain.contains_key(&other.name) => false,
+            _ if chain.contains(other.name.as_str()) => false,
             None => !other.has_ended(),
             Some(None) => !other.has_died,
             Some(Some(_)) => true,

@@ -277,6 +277,13 @@ impl Stored {
         survey.is_early || is_due
     }
 
+    /// Whether the agent has just started and caught up, and is about to get the summaries of the others.
+    pub(crate) fn awaits_first_answers(&self) -> bool {
+        let survey = self.continuity.survey;
+        let has_caught_up = self.catch_up == v1::CatchUp::Complete;
+        survey.is_early && has_caught_up && survey.has_asked < Some(self.is_current)
+    }
+
     /// Whether an entry may have waited for a frozen agent.
     pub(crate) fn is_late(&self, entry: Entry<'_>) -> bool {
         self.after_freeze.contains(&entry.block.arrived.boot_ms)

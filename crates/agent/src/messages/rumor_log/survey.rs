@@ -196,12 +196,11 @@ impl RumorLog {
         let mut is_behind = false;
 
         self.update(|stored| {
-            stored.continuity.cover(covered.into_iter().map(Instance::id));
-
             // A message that is still on its way to this agent is not gone. The first answers follow the catch-up.
             is_behind = stored.catch_up != CatchUp::Complete
                 || (is_fetching && stored.continuity.survey.has_asked == Some(true));
             if !is_behind {
+                stored.continuity.cover(covered.into_iter().map(Instance::id));
                 stored.recall(publishers);
                 stored.continuity.note_stop(name.as_str(), stop);
             }
