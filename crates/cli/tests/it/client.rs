@@ -112,8 +112,13 @@ async fn calls_work_through_an_agent() {
     }
 
     let mut changes = values().await.unwrap();
-    assert!(matches!(changes.next().await, Ok(Some(Event::Warning(_)))));
-    assert!(matches!(changes.next().await, Ok(Some(Event::Message(it))) if it.removed));
+    // The only agent has crashed, so the subscriber also hears of a gap.
+    let mut events = Vec::new();
+    while events.len() < 2 {
+        let event = changes.next().await.unwrap();
+        events.extend(event.filter(|it| !matches!(it, Event::Missed(_))));
+    }
+    assert!(matches!(&events[..], [Event::Warning(_), Event::Message(it)] if it.removed));
 }
 
 #[tokio::test]

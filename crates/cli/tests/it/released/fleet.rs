@@ -160,7 +160,11 @@ fn values_and_their_places_are_kept() {
         assert_eq!(group.command(1, "get config/bytes").output().unwrap().stdout, BYTES);
         group.run(1, "get config/removed").reports(5, "no value");
 
-        let events = json_lines(&group.ok(0, SUBSCRIBER));
+        // No agent knows which messages were published before the upgrade, so the subscriber reports a gap.
+        let ended = group.run(0, SUBSCRIBER);
+        assert_eq!(ended.code, Some(1), "{}", ended.stderr);
+
+        let events = json_lines(&ended.stdout);
         let mut news: Vec<_> = events.iter().filter(|event| event["event"] == "rumor").collect();
         news.sort_by_key(|event| event["topic"].as_str());
         let [changed, removed] = news[..] else { panic!("{events:?}") };
