@@ -237,3 +237,18 @@ fn reader_refuses_the_progress_at_an_agent_that_may_return() {
         assert_eq!([read(fleet, 1), read(fleet, 2)], ["", "one"]);
     });
 }
+
+#[test]
+fn observer_that_is_away_keeps_its_progress() {
+    on_fleet(observed(), |fleet| {
+        publish(fleet, 0, "news", "one");
+        assert_eq!(read(fleet, OBSERVER), "one");
+
+        fleet.stop(&[OBSERVER]);
+        let refusal = try_read(fleet, 0).unwrap_err().to_string();
+        assert!(refusal.contains("If this agent replaces that one"), "{refusal}");
+
+        fleet.start_all(&[OBSERVER]);
+        assert_eq!(read(fleet, OBSERVER), "");
+    });
+}

@@ -14,7 +14,10 @@ use crate::{
     state_dir::file_name,
 };
 use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
+use std::{
+    fs::{File, TryLockError},
+    path::{Path, PathBuf},
+};
 use tokio::time::{Instant, sleep};
 
 /// Says how a reader has reached its agent.
@@ -23,6 +26,9 @@ pub(super) struct Contact {
     address: String,
     /// The first group in the history of the agent's group, or 0 if that is unknown.
     origin: u64,
+    /// A group does not remember the observers that are away.
+    #[serde(default)]
+    is_observer: bool,
 }
 
 /// The progress of the same name and subject at another agent.
@@ -56,12 +62,18 @@ struct Census {
 impl Contact {
     pub(super) fn of(link: &Link, status: &v1::StatusResponse) -> Self {
         let origin = if status.provisional { 0 } else { status.origin };
-        Self { address: link.agent.address.to_string(), origin }
+        Self { address: link.agent.address.to_string(), origin, is_observer: status.observer }
     }
 
-    fn is_unrelated_to(&self, other: &Self) -> bool {
-        let are_known = self.origin != 0 && other.origin != 0;
-        are_known && self.origin != other.origin && self.address != other.address
+    fn has_other_group(&self, other: &Self) -> bool {
+        self.origin != 0 && other.origin != 0 && self.origin != other.origin
+    }
+}
+
+impl Candidate {
+    fn is_in_use(&self) -> bool {
+        File::open(self.path.with_extension("lock"))
+            .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 }
 
@@ -85,7 +97,12 @@ pub(super) async fn choose(
         sleep(RETRY_DELAY).await;
     };
 
-    candidates.retain(|it| census.judge(it) != Verdict::Separate);
+    candidates.retain(|it| match census.judge(it) {
+        Verdict::Separate => false,
+        Verdict::Replaced => true,
+        // A reader that is running keeps its progress.
+        Verdict::Unclear => !it.is_in_use(),
+    });
     match &candidates[..] {
         [] => Ok(None),
         [only] if census.judge(only) == Verdict::Replaced => Ok(candidates.pop()),
@@ -99,12 +116,12 @@ impl Census {
         let mut calls = link.agent.calls.clone();
         let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
 
-        let doubt = doubt_of(&status, Subject::Values);
+        let is_current = doubt_of(&status, Subject::Values).is_none();
         Ok(Self {
             contact: Contact::of(link, &status),
             own_name: status.node,
             members: link.check(answer)?.into_inner().members,
-            is_current: matches!(doubt, None | Some(v1::Reason::NoMajority)),
+            is_current,
         })
     }
 
@@ -112,21 +129,27 @@ impl Census {
         let own = self.members.iter().find(|it| it.name == self.own_name);
         let has_own_address =
             |other: &v1::Member| own.is_some_and(|it| it.address == other.address);
-        let is_unrelated =
-            candidate.contact.as_ref().is_some_and(|it| it.is_unrelated_to(&self.contact));
+        let saved = candidate.contact.as_ref();
+        let has_other_group = saved.is_some_and(|it| it.has_other_group(&self.contact));
+        let is_elsewhere = saved.is_some_and(|it| it.address != self.contact.address);
+        // Only of its own members does a group know that they are gone for good. A place of 0.1 counts as a member's.
+        let was_member = !has_other_group && saved.is_none_or(|it| !it.is_observer);
 
         match self.members.iter().find(|it| file_name(&it.name) == candidate.agent) {
             // The group may not have noticed the end of that agent yet.
             Some(other) if !other.address.is_empty() && has_own_address(other) => Verdict::Replaced,
             Some(other) if other.state() == State::Up => Verdict::Separate,
-            Some(other) if other.member || other.absent || other.state() == State::Suspect => {
-                Verdict::Unclear
-            }
-            None if is_unrelated => Verdict::Separate,
-            _ if self.is_current => Verdict::Replaced,
+            Some(other) if is_expected(other) => Verdict::Unclear,
+            None if has_other_group && is_elsewhere => Verdict::Separate,
+            _ if self.is_current && was_member => Verdict::Replaced,
             _ => Verdict::Unclear,
         }
     }
+}
+
+fn is_expected(agent: &v1::Member) -> bool {
+    let is_missed = agent.state() == State::Down && !agent.dispensable;
+    agent.member || agent.absent || agent.state() == State::Suspect || is_missed
 }
 
 fn unclear(candidates: &[Candidate], own: &Path) -> Misconfigured {
@@ -134,7 +157,7 @@ fn unclear(candidates: &[Candidate], own: &Path) -> Misconfigured {
     Misconfigured::new(format!(
         "this subscription has no progress at this agent, but at another one that does not seem to run: {}. If this \
          agent replaces that one, move the file to {}, together with its .journal if there is one. Otherwise start \
-         that agent first, or choose another name",
+         that agent first, choose another name, or remove that progress to start over",
         paths.join(" or "),
         own.display()
     ))
@@ -145,7 +168,7 @@ mod tests {
     use super::*;
 
     fn contact(address: &str, origin: u64) -> Contact {
-        Contact { address: address.into(), origin }
+        Contact { address: address.into(), origin, is_observer: false }
     }
 
     fn judge(other: Option<v1::Member>, saved: Option<Contact>, is_current: bool) -> Verdict {
@@ -163,7 +186,8 @@ mod tests {
             (State::Up, true, "host:1", Verdict::Replaced),
             (State::Suspect, false, "host:2", Verdict::Unclear),
             (State::Down, true, "host:2", Verdict::Unclear),
-            (State::Down, false, "host:2", Verdict::Replaced),
+            (State::Down, false, "host:2", Verdict::Unclear),
+            (State::Left, false, "host:2", Verdict::Replaced),
         ] {
             let other = v1::Member {
                 name: "old".into(),
@@ -172,16 +196,19 @@ mod tests {
                 address: address.into(),
                 ..<_>::default()
             };
-            assert_eq!(judge(Some(other), None, true), expected, "{state:?} at {address}");
+            let saved = Some(contact("here", 1));
+            assert_eq!(judge(Some(other), saved, true), expected, "{state:?} at {address}");
         }
     }
 
     #[test]
-    fn unknown_agent_is_replaced_unless_it_is_elsewhere_in_another_group() {
+    fn unknown_agent_is_replaced_unless_it_was_an_observer_or_in_another_group() {
+        let observer = Contact { is_observer: true, ..contact("here", 1) };
+        assert_eq!(judge(None, Some(observer), true), Verdict::Unclear);
         assert_eq!(judge(None, None, true), Verdict::Replaced);
-        assert_eq!(judge(None, None, false), Verdict::Unclear);
+        assert_eq!(judge(None, Some(contact("here", 1)), false), Verdict::Unclear);
         assert_eq!(judge(None, Some(contact("there", 1)), true), Verdict::Replaced);
-        assert_eq!(judge(None, Some(contact("here", 2)), true), Verdict::Replaced);
+        assert_eq!(judge(None, Some(contact("here", 2)), true), Verdict::Unclear);
         assert_eq!(judge(None, Some(contact("there", 2)), true), Verdict::Separate);
     }
 }

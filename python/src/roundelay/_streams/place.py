@@ -47,10 +47,11 @@ class Contact:
     address: str
     #: The first group in the history of the agent's group, or 0 if that is unknown.
     origin: int
+    #: A group does not remember the observers that are away.
+    is_observer: bool
 
-    def is_unrelated_to(self, other: "Contact") -> bool:
-        are_known = self.origin != 0 and other.origin != 0
-        return are_known and self.origin != other.origin and self.address != other.address
+    def has_other_group(self, other: "Contact") -> bool:
+        return self.origin != 0 and other.origin != 0 and self.origin != other.origin
 
 
 @dataclass(frozen=True)
@@ -62,6 +63,14 @@ class Candidate:
     path: Path
     #: Places of version 0.1 lack this.
     contact: Contact | None
+
+    def is_in_use(self) -> bool:
+        try:
+            with self.path.with_suffix(".lock").open("rb") as lock:
+                fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+        return False
 
 
 def naming(name: str | None, state_dir: str | os.PathLike[str] | None) -> Naming | None:
@@ -332,8 +341,9 @@ def _decode(stored: dict[str, Any]) -> Stored:
 
 
 def _contact_in(record: dict[str, Any]) -> Contact | None:
-    contact = record.get("contact")
-    return Contact(str(contact["address"]), _number(contact["origin"])) if contact else None
+    if not (contact := record.get("contact")):
+        return None
+    return Contact(str(contact["address"]), _number(contact["origin"]), bool(contact.get("is_observer")))
 
 
 def _number(value: object) -> int:
