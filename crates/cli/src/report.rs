@@ -22,7 +22,7 @@ pub(crate) use values::{ValueEffect, ValueLine};
 
 use crate::config::Setting;
 use roundelay_client::api::v1;
-use roundelay_program::output::{Printable, align, counted, escape, first_names};
+use roundelay_program::output::{Printable, align, counted, escape, first_names, shell_word};
 use serde::{Serialize, Serializer};
 
 /// The message after a recovery without quorum.
@@ -162,9 +162,9 @@ pub(crate) struct Handled {
     /// The file to create in order to skip a message that comes again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) skip_file: Option<String>,
-    /// Tells people how to skip a message that comes again.
+    /// Whether the message stays unfinished after a failure.
     #[serde(skip)]
-    pub(crate) way_to_skip: Option<String>,
+    pub(crate) comes_again: bool,
     /// Names the message for people.
     #[serde(skip)]
     pub(crate) subject: String,
@@ -260,7 +260,10 @@ fn describe_handled(handled: &Handled) -> String {
     };
 
     let retry = handled.retry_ms.map(|ms| format!("; trying again in {} s", ms / 1000));
-    let skip = handled.way_to_skip.as_ref().map(|way| format!("; to skip it, {}", escape(way)));
+    let skip = handled.comes_again.then(|| match &handled.skip_file {
+        Some(file) => format!("; to skip it, run: touch {}", escape(&shell_word(file))),
+        None => "; to skip it, let the handler exit with code 0 for it".into(),
+    });
     let next: String = retry.into_iter().chain(skip).collect();
 
     let subject = escape(&handled.subject);

@@ -333,7 +333,7 @@ pub(crate) struct Subscribe {
 
 #[derive(Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
-#[command(mut_arg("command", |command| command.requires("watch").conflicts_with("exec")))]
+#[command(mut_arg("command", |command| command.requires("watch").conflicts_with_all(["exec", "arguments"])))]
 pub(crate) struct Members {
     /// List every agent, also in a large group
     #[arg(long)]
@@ -405,7 +405,7 @@ pub(crate) struct MessageArgs {
 }
 
 #[derive(Args)]
-#[command(mut_arg("command", |command| command.conflicts_with_all(["exec", "raw", "save"])))]
+#[command(mut_arg("command", |command| command.conflicts_with_all(["exec", "arguments", "raw", "save"])))]
 #[command(after_help = "\
 Examples:
   roundelay deliveries

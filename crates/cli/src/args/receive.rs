@@ -13,7 +13,7 @@ use std::{
 };
 
 /// The default of `--exec-timeout`.
-const EXEC_TIMEOUT: &str = "10m";
+const EXEC_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
 #[derive(Default, Args)]
@@ -53,10 +53,9 @@ pub(crate) struct Handle {
     #[arg(long, value_name = "PROGRAM", value_parser = path())]
     pub(crate) exec: Option<PathBuf>,
 
-    /// Stop the program if one run takes longer
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = EXEC_TIMEOUT)]
-    #[arg(requires = "handler")]
-    pub(crate) exec_timeout: Duration,
+    /// Stop the program if one run takes longer [default: 10m]
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "handler")]
+    pub(crate) exec_timeout: Option<Duration>,
 
     /// Repeat a failed run only up to N times, and then skip the message, unless --on-failure says otherwise.
     ///
@@ -110,10 +109,13 @@ impl Handle {
         }
     }
 
+    /// The longest time for one run.
+    pub(crate) fn time_limit(&self) -> Duration {
+        self.exec_timeout.unwrap_or(EXEC_TIMEOUT)
+    }
+
     /// Whether a flag is set that makes sense only with a program.
     pub(crate) fn has_options(&self) -> bool {
-        self.retries.is_some()
-            || self.on_failure.is_some()
-            || Ok(self.exec_timeout) != duration(EXEC_TIMEOUT)
+        self.retries.is_some() || self.on_failure.is_some() || self.exec_timeout.is_some()
     }
 }

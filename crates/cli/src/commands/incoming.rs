@@ -11,6 +11,7 @@ mod members;
 mod replacements;
 mod retries;
 mod skips;
+mod task;
 mod trailing;
 pub(super) mod witness;
 
@@ -22,12 +23,12 @@ use crate::args::{
 use batch::Batch;
 use consumer::{Consumer, Coverage};
 use futures_util::future::OptionFuture;
-use handler::Handler;
+use handler::{Handler, Program};
 use replacements::Replacements;
 use retries::Retries;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
-    link::{Link, Patience},
+    link::{Link, Patience, Policy},
     streams::{BATCH_MAX, Place, Position, order, rumors},
 };
 use roundelay_program::{Shutdown, output::Output};
@@ -178,23 +179,21 @@ impl<'a> Command<'a> {
             Source::Order(_) => (1, false, 1),
             Source::Members => (1, false, CHANGES_MAX),
         };
-        let retries = Retries::new(&receive.handle, self.has_end());
-        let replacements = Replacements::new(target.clone());
-        let mut handler = Handler::new(&receive.handle, retries, replacements, output, stop)?;
+        let program = Program::find(&receive.handle)?;
         receive.save.as_deref().map(files::create_dir).transpose()?;
 
-        let (link, place) = tokio::select! {
+        let (mut link, place) = tokio::select! {
             // An absent agent is the reason for a timeout.
             biased;
             opened = self.open(output) => opened?,
             () = stop.requested() => return Ok(()),
         };
-        if let Some(handler) = &mut handler {
-            tokio::select! {
-                prepared = self.prepare(handler, place.as_ref(), output) => prepared?,
-                () = stop.requested() => return Ok(()),
-            }
-        }
+        let handler = program.map(|it| self.handler(it, &mut link, place.as_ref(), output));
+        let handler = tokio::select! {
+            biased;
+            handler = OptionFuture::from(handler) => handler.transpose()?,
+            () = stop.requested() => return Ok(()),
+        };
 
         let saved = place.as_ref().and_then(|place| place.saved.clone());
         let path = place.as_ref().map(|place| place.path.clone());
@@ -203,7 +202,6 @@ impl<'a> Command<'a> {
         let read = Box::pin(source.read(link, self.once, saved, path, sender));
 
         let report = OptionFuture::from(place.as_ref().map(|place| place.report(target, topics)));
-        let left = receive.count.unwrap_or(u64::MAX);
         let mut consumer = Consumer {
             receive,
             output,
@@ -211,7 +209,7 @@ impl<'a> Command<'a> {
             shows_topic,
             place,
             batches,
-            left,
+            remaining: receive.count.unwrap_or(u64::MAX),
             is_once: source.is_once(),
             coverage,
             has_untold_gap: false,
@@ -229,7 +227,12 @@ impl<'a> Command<'a> {
 
         tokio::select! {
             biased;
-            ended = read => ended.and(consume.await),
+            ended = read => {
+                if let (Err(_), Some(handler)) = (&ended, &handler) {
+                    handler.on_source_error();
+                }
+                ended.and(consume.await)
+            }
             ended = &mut consume => ended,
             Some(never) = report => match never {},
         }
@@ -259,24 +262,29 @@ impl<'a> Command<'a> {
         Ok((link, Some(place)))
     }
 
-    /// Tells the handler where the reader begins, and waits for the handlers that an earlier one has left.
-    async fn prepare(
-        &self,
-        handler: &mut Handler<'_>,
+    /// Creates the handler. A named reader first waits for the handlers that an earlier one has left.
+    async fn handler<'h>(
+        &'h self,
+        program: Program<'h>,
+        link: &mut Link,
         place: Option<&Place>,
-        output: &Output,
-    ) -> anyhow::Result<()> {
-        handler.skips = Skips::new(self.receive, place);
-        // A saved position takes the place of `--last` and `--since`.
-        if self.source.wants_history() && place.is_none_or(|place| place.saved.is_none()) {
-            handler.replacements.expect_history();
-        }
-
-        if let Some(place) = place {
+        output: &'h Output,
+    ) -> anyhow::Result<Handler<'h>> {
+        let (skips, lock) = if let Some(place) = place {
             let on_wait = output.stderr_line("waiting for the handlers of the previous subscriber");
-            handler.lock = Some(place.lock_handlers(on_wait).await?);
-        }
-        Ok(())
+            (Skips::beside(place), Some(place.lock_handlers(on_wait).await?))
+        } else {
+            let agent = link.repeat(Policy::Prompt, Link::status).await?.node;
+            (Skips::of_unnamed(self.receive, &agent), None)
+        };
+
+        // A saved position takes the place of `--last` and `--since`.
+        let wants_history =
+            self.source.wants_history() && place.is_none_or(|place| place.saved.is_none());
+        let replacements = Replacements::new(self.call.client.target.to_target(), wants_history);
+
+        let retries = Retries::new(&self.receive.handle, self.has_end());
+        Ok(Handler::new(program, retries, replacements, skips, lock, output, &self.stop))
     }
 
     /// Whether the command ends by itself. Its exit code then says whether it has finished all messages.

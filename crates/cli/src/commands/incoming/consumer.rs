@@ -25,7 +25,7 @@ pub(super) struct Consumer<'a> {
     pub(super) place: Option<Place>,
     pub(super) batches: mpsc::Receiver<Batch>,
     /// The number of messages after which the command exits.
-    pub(super) left: u64,
+    pub(super) remaining: u64,
     /// Whether the source ends with the messages that the agent has now.
     pub(super) is_once: bool,
     pub(super) coverage: Coverage,
@@ -46,7 +46,7 @@ pub(super) enum Coverage {
 impl Consumer<'_> {
     /// The next batch, or None if the command ends.
     async fn next(&mut self) -> Option<Batch> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return None;
         }
         tokio::select! {
@@ -54,6 +54,12 @@ impl Consumer<'_> {
             () = self.stop.requested() => None,
             batch = self.batches.recv() => batch,
         }
+    }
+
+    /// Whether the next item is within `--count`. A named reader also takes a notice right behind its last message,
+    /// because the saved position passes that notice.
+    fn wants(&self, item: &Item) -> bool {
+        self.remaining > 0 || (item.is_notice() && self.place.is_some())
     }
 
     /// Passes a rumor to the place, if there is one.

@@ -6,6 +6,7 @@ use super::{
     replacements::{Replacement, Replacements},
     retries::{Next, Retries},
     skips::Skips,
+    task::Task,
     witness::{GRACE, Witness},
 };
 use crate::{
@@ -17,7 +18,7 @@ use anyhow::Context as _;
 use futures_util::future::OptionFuture;
 use roundelay_program::{
     Shutdown, Usage,
-    output::{Output, shell_word, to_json},
+    output::{Output, to_json},
 };
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use serde::Serialize;
@@ -38,26 +39,25 @@ use tokio::{
 /// The interval between checks whether the children of a handler have ended.
 const POLL: Duration = Duration::from_millis(20);
 
-pub(super) struct Handler<'a> {
-    program: &'a Path,
+/// The program of a handler, which was executable at the start.
+#[derive(Clone, Copy)]
+pub(super) struct Program<'a> {
+    path: &'a Path,
     arguments: &'a [OsString],
     limit: Duration,
-    output: &'a Output,
-    stop: &'a Shutdown,
-    pub(super) retries: Retries,
-    pub(super) replacements: Replacements,
-    pub(super) skips: Skips,
-    /// The lock that the running handlers of a named subscription hold.
-    pub(super) lock: Option<File>,
 }
 
-/// An item, and its runs so far.
-#[derive(Clone)]
-pub(super) struct Task {
-    pub(super) item: Item,
-    pub(super) failures: u64,
-    /// Whether the item is a replaced value that the subscriber has asked for. It then counts as a plain message.
-    is_history: bool,
+pub(super) struct Handler<'a> {
+    program: Program<'a>,
+    output: &'a Output,
+    stop: &'a Shutdown,
+    retries: Retries,
+    /// Requested when endless retries have to end.
+    retries_end: Shutdown,
+    replacements: Replacements,
+    skips: Skips,
+    /// The lock that the running handlers of a named subscription hold.
+    lock: Option<File>,
 }
 
 /// The result of one attempt.
@@ -71,7 +71,7 @@ pub(super) enum Outcome {
     /// The next attempt is due after this time.
     Paused(Duration),
     /// The item stays unfinished, while the command goes on with others.
-    Left,
+    Abandoned,
     /// The command stops, and the item stays unfinished.
     Stopped,
 }
@@ -84,26 +84,9 @@ struct Run {
     is_interrupted: bool,
 }
 
-impl Task {
-    pub(super) fn new(item: Item) -> Self {
-        Self { item, failures: 0, is_history: false }
-    }
-
-    /// Whether a newer item can take the place of this one.
-    pub(super) fn is_replaceable(&self) -> bool {
-        self.item.state_key().is_some() && !self.is_history
-    }
-}
-
-impl<'a> Handler<'a> {
+impl<'a> Program<'a> {
     /// Checks the program now, because the first message may come much later.
-    pub(super) fn new(
-        args: &'a Handle,
-        retries: Retries,
-        replacements: Replacements,
-        output: &'a Output,
-        stop: &'a Shutdown,
-    ) -> Result<Option<Self>, Usage> {
+    pub(super) fn find(args: &'a Handle) -> Result<Option<Self>, Usage> {
         let Some((program, arguments)) = args.program() else { return Ok(None) };
         if !is_program(program) {
             let remedy = if program.is_file() {
@@ -117,21 +100,39 @@ impl<'a> Handler<'a> {
             return Err(Usage(format!("{text}; {remedy}")));
         }
 
-        Ok(Some(Self {
-            program,
-            arguments,
-            limit: args.exec_timeout,
-            output,
-            stop,
-            retries,
-            replacements,
-            skips: Skips::default(),
-            lock: None,
-        }))
+        Ok(Some(Self { path: program, arguments, limit: args.time_limit() }))
+    }
+}
+
+impl<'a> Handler<'a> {
+    pub(super) fn new(
+        program: Program<'a>,
+        retries: Retries,
+        replacements: Replacements,
+        skips: Skips,
+        lock: Option<File>,
+        output: &'a Output,
+        stop: &'a Shutdown,
+    ) -> Self {
+        let retries_end = Shutdown::new();
+        Self { program, output, stop, retries, retries_end, replacements, skips, lock }
+    }
+
+    /// Ends endless retries, which would hide the error. Those that the user has counted end by themselves.
+    pub(super) fn on_source_error(&self) {
+        if self.retries == Retries::Endless {
+            self.retries_end.request();
+        }
     }
 
     /// Runs the program once, unless the item needs no further run.
     pub(super) async fn attempt(&self, task: &mut Task) -> anyhow::Result<Outcome> {
+        if task.failures > 0 && self.retries_end.is_requested() {
+            let text =
+                "unfinished, like any messages that wait for it, because the reader has to exit";
+            self.tell(&task.item, text).await;
+            return Ok(Outcome::Abandoned);
+        }
         if let Some(replacement) = self.find_replacement(task).await {
             self.tell_replaced(&task.item).await;
             return Ok(Outcome::Replaced(replacement));
@@ -139,7 +140,7 @@ impl<'a> Handler<'a> {
         if self.stop.is_requested() {
             return Ok(Outcome::Stopped);
         }
-        if self.skips.take(&task.item) {
+        if self.skips.take(task) {
             self.tell(&task.item, "skipped on request").await;
             return Ok(Outcome::Finished);
         }
@@ -151,7 +152,7 @@ impl<'a> Handler<'a> {
 
         let has_failed = !run.is_ok() && !self.stop.is_requested();
         let next = has_failed.then(|| self.retries.after(attempt, task.is_replaceable()));
-        self.report(&task.item, attempt, &run, started.elapsed(), next).await;
+        self.report(task, attempt, &run, started.elapsed(), next).await;
 
         let Some(next) = next else {
             return Ok(if run.is_ok() { Outcome::Finished } else { Outcome::Stopped });
@@ -165,7 +166,7 @@ impl<'a> Handler<'a> {
                 self.tell(&task.item, "skipped, because no --retries are left").await;
                 Ok(Outcome::GivenUp)
             }
-            Next::Leave => Ok(Outcome::Left),
+            Next::Abandon => Ok(Outcome::Abandoned),
             Next::Stop => Err(self.failure(&task.item, 0)),
         }
     }
@@ -176,7 +177,8 @@ impl<'a> Handler<'a> {
         tokio::select! {
             () = sleep(time) => {}
             () = self.stop.requested() => {}
-            () = self.skips.wait_for(&task.item) => {}
+            () = self.retries_end.requested() => {}
+            () = self.skips.wait_for(task) => {}
             Some(()) = OptionFuture::from(value.map(|it| self.replacements.wait_for(it))) => {}
         }
     }
@@ -193,35 +195,30 @@ impl<'a> Handler<'a> {
     }
 
     async fn find_replacement(&self, task: &mut Task) -> Option<Replacement> {
-        let rumor = task.item.rumor().filter(|_| !task.is_history)?;
-        let is_history = task.failures == 0 && self.replacements.is_history(rumor).await;
-        let replacement = self.replacements.find(rumor).await?;
-        if !is_history {
-            return Some(replacement);
+        let rumor = task.item.rumor().filter(|_| !task.counts_as_message)?;
+        if task.failures > 0 || !self.replacements.is_history(rumor).await {
+            return self.replacements.find(rumor).await;
         }
 
-        // The subscriber has asked for old values, so this one gets its run. But with endless retries, a bad value
-        // would keep its own correction from the handler.
-        task.is_history = self.retries != Retries::Endless;
+        // The subscriber has asked for old values, so this one gets its run and its retries. But with endless retries,
+        // a bad value would keep its own correction from the handler.
+        task.counts_as_message =
+            self.retries != Retries::Endless && self.replacements.is_outdated(rumor).await;
         None
     }
 
     /// Logs a run. `next` is set if it has failed while the command goes on.
     async fn report(
         &self,
-        item: &Item,
+        task: &Task,
         attempt: u64,
         run: &Run,
         took: Duration,
         next: Option<Next>,
     ) {
+        let item = &task.item;
         let comes_again = next.is_some_and(|next| next != Next::Skip);
-        let skip_file = comes_again.then(|| self.skips.offer(item)).flatten();
-        let skip_file = skip_file.map(|file| file.display().to_string());
-        let way_to_skip = match &skip_file {
-            Some(file) => format!("run: touch {}", shell_word(file)),
-            None => "let the handler exit with code 0 for it".into(),
-        };
+        let skip_file = comes_again.then(|| self.skips.offer(task)).flatten();
         let pause = if let Some(Next::Retry(pause)) = next { Some(pause) } else { None };
 
         let handled = Handled {
@@ -234,8 +231,8 @@ impl<'a> Handler<'a> {
             timed_out: run.timed_out,
             took_ms: took.as_millis() as u64,
             retry_ms: pause.map(|pause| pause.as_millis() as u64),
-            skip_file,
-            way_to_skip: comes_again.then_some(way_to_skip),
+            skip_file: skip_file.map(|file| file.display().to_string()),
+            comes_again,
             subject: subject(item),
         };
         self.output.report_aside(Answer::Handled(handled)).await;
@@ -254,11 +251,11 @@ impl<'a> Handler<'a> {
         let mut child = self.spawn(item, attempt)?;
         let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
 
-        let start = |(id, lock)| Witness::start(id, self.limit, lock);
+        let start = |(id, lock)| Witness::start(id, self.program.limit, lock);
         let witness = group.0.zip(self.lock.as_ref()).map(start).transpose();
         let witness = witness.context("cannot start a process")?;
 
-        let ended = timeout(self.limit, child.wait()).await;
+        let ended = timeout(self.program.limit, child.wait()).await;
         let is_interrupted = match witness {
             Some(witness) if ended.is_ok() && self.stop.is_requested() => {
                 witness.saw_interruption().await
@@ -290,15 +287,15 @@ impl<'a> Handler<'a> {
         };
         let input = files::anonymous(&input).context("cannot store the input of the handler")?;
 
-        let mut command = Command::new(self.program);
-        command.args(self.arguments).stdin(input).process_group(0);
+        let mut command = Command::new(self.program.path);
+        command.args(self.program.arguments).stdin(input).process_group(0);
         command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
         if !self.output.is_human() {
             command.stdout(io::stderr());
         }
 
         let child = command.spawn().map_err(|error| {
-            let program = self.program.display();
+            let program = self.program.path.display();
             Usage(format!("cannot run {program}: {error}; {CHECK_INTERPRETER}"))
         });
         Ok(child?)

@@ -39,39 +39,23 @@ pub(super) struct Replacements {
 }
 
 impl Replacements {
-    pub(super) fn new(target: Target) -> Self {
-        Self { target, history: None, awaited: RefCell::default(), turn: Mutex::default() }
-    }
-
-    /// Notes that the subscriber has asked for earlier messages.
-    pub(super) fn expect_history(&mut self) {
-        self.history = Some(OnceCell::new());
+    pub(super) fn new(target: Target, wants_history: bool) -> Self {
+        let history = wants_history.then(OnceCell::new);
+        Self { target, history, awaited: RefCell::default(), turn: Mutex::default() }
     }
 
     /// Returns the change that follows this value or removal. None for a plain message, or if the agent knows of none.
     pub(super) async fn find(&self, value: &v1::Rumor) -> Option<Replacement> {
-        if value.version.is_empty() {
-            return None;
-        }
-
-        let current = if let Some(current) = self.awaited(value) {
-            current
-        } else {
-            let mut page = self.read_value(&value.topic).await?;
-            let Some(current) = page.values.pop().and_then(|it| it.message) else {
-                let is_certain = page.catch_up() == CatchUp::Complete && page.doubt.is_none();
-                return (is_certain && !value.removed).then_some(Replacement::Removal);
-            };
-
-            self.awaited
-                .borrow_mut()
-                .insert(value.topic.clone(), (current.clone(), Instant::now()));
-            current
-        };
-
         // A repeated change has a newer version, too, but subscribers skip it.
-        let is_newer = current.version > value.version && current.payload != value.payload;
-        is_newer.then(|| Replacement::Value(current.into()))
+        self.latest_after(value).await.filter(|latest| match latest {
+            Replacement::Value(current) => current.payload != value.payload,
+            Replacement::Removal => !value.removed,
+        })
+    }
+
+    /// Whether later changes may follow this value or removal, even if they end in the same state.
+    pub(super) async fn is_outdated(&self, value: &v1::Rumor) -> bool {
+        self.latest_after(value).await.is_some()
     }
 
     /// Waits until a change follows this value or removal.
@@ -98,6 +82,30 @@ impl Replacements {
         // Without an answer, any message may be one of them.
         let Ok(end) = end else { return true };
         RumorId::of(rumor).is_some_and(|id| end.has_passed(&id))
+    }
+
+    /// Returns the state of the topic, if that is newer. The agent tells no version of a removal, so any may be newer.
+    async fn latest_after(&self, value: &v1::Rumor) -> Option<Replacement> {
+        if value.version.is_empty() {
+            return None;
+        }
+
+        let current = if let Some(current) = self.awaited(value) {
+            current
+        } else {
+            let mut page = self.read_value(&value.topic).await?;
+            let Some(current) = page.values.pop().and_then(|it| it.message) else {
+                let is_certain = page.catch_up() == CatchUp::Complete && page.doubt.is_none();
+                return is_certain.then_some(Replacement::Removal);
+            };
+
+            self.awaited
+                .borrow_mut()
+                .insert(value.topic.clone(), (current.clone(), Instant::now()));
+            current
+        };
+
+        (current.version > value.version).then(|| Replacement::Value(current.into()))
     }
 
     /// A reverted value follows the loss of newer ones, so no earlier answer applies to it.

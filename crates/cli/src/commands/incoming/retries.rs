@@ -24,7 +24,7 @@ pub(super) enum Next {
     /// The item counts as finished.
     Skip,
     /// The item stays unfinished. The reader goes on with others, and fails at its end.
-    Leave,
+    Abandon,
     /// The item stays unfinished, and the reader fails now.
     Stop,
 }
@@ -44,7 +44,7 @@ impl Retries {
     pub(super) fn after(self, failures: u64, is_replaceable: bool) -> Next {
         match self {
             Self::Endless => Next::Retry(pause(failures)),
-            Self::Never if is_replaceable => Next::Leave,
+            Self::Never if is_replaceable => Next::Abandon,
             Self::Chosen { count, .. } if failures <= count.into() => Next::Retry(pause(failures)),
             Self::Chosen { then: OnFailure::Skip, .. } => Next::Skip,
             Self::Never | Self::Chosen { then: OnFailure::Stop, .. } => Next::Stop,
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn reader_with_an_end_leaves_its_item_unfinished() {
         assert_eq!(retries(None, None, true).after(1, false), Next::Stop);
-        assert_eq!(retries(None, None, true).after(1, true), Next::Leave);
+        assert_eq!(retries(None, None, true).after(1, true), Next::Abandon);
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Decides whether the words after `--` in `roundelay subscribe` are a handler or topics.
 //!
 //! Both are valid there, and a topic can have any name. A wrong guess would run a program that nobody has asked for, or
-//! silently run none. So a line that can mean both is refused.
+//! silently run none. So a line that is likely to mean either is refused. Topics before `--` and a program with arguments
+//! after it always mean a handler, even if those words would make good topics, as in `alerts -- test prod`.
 
 use crate::{args::client::Subscribe, commands::program::is_found};
 use roundelay_client::api::topic;
 use roundelay_program::{Usage, log::print_warning, output::shell_word};
-use std::{mem::take, path::Path};
+use std::{ffi::OsString, mem::take, path::Path};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Meaning {
@@ -61,8 +62,11 @@ fn meaning(args: &Subscribe, first: &str) -> Meaning {
     }
 
     let is_path = is_relative || (has_topics && first.starts_with(['/', '~']));
-    let lacks_dot = is_found(&Path::new(".").join(first));
-    if is_path || lacks_dot { Meaning::Ambiguous } else { Meaning::Topics }
+    // A script may lack its `./` or its permission, and a program may be missing from `PATH`.
+    let is_file = Path::new(first).is_file();
+    let is_flag = |word: &OsString| word.as_encoded_bytes().starts_with(b"-");
+    let has_flags = has_topics && !first.starts_with('-') && handle.command.iter().any(is_flag);
+    if is_path || is_file || has_flags { Meaning::Ambiguous } else { Meaning::Topics }
 }
 
 fn both_spellings(args: &Subscribe, words: &[String]) -> Usage {
@@ -76,7 +80,8 @@ fn both_spellings(args: &Subscribe, words: &[String]) -> Usage {
     let topics = topics.collect::<Vec<_>>().join(" ");
 
     let first = &words[0];
-    let is_local = !is_found(Path::new(first)) && is_found(&Path::new(".").join(first));
+    let is_local =
+        !first.contains('/') && !is_found(Path::new(first)) && Path::new(first).is_file();
     let program = if is_local { format!("./{first}") } else { first.clone() };
     let arguments = words[1..].iter().map(|word| format!(" --arg {}", shell_word(word)));
     let handler = arguments.fold(shell_word(&program), |line, argument| line + &argument);
@@ -96,7 +101,6 @@ fn both_spellings(args: &Subscribe, words: &[String]) -> Usage {
 mod tests {
     use super::*;
     use crate::args::{Command, client::Client, parser};
-    use std::ffi::OsString;
 
     /// Returns the topics of a line, and the words of its handler.
     fn resolved(line: &str) -> Result<(String, String), String> {

@@ -157,14 +157,93 @@ fn correction_replaces_a_failing_value_also_among_earlier_ones() {
 }
 
 #[test]
-fn failing_value_does_not_hide_the_loss_of_the_agent() {
-    let mut group = agents(1, 0);
+fn earlier_value_is_not_dropped_if_its_text_returns() {
+    let group = agents(1, 0);
+    for text in ["on", "off", "on"] {
+        group.ok(0, &format!("set a {text}"));
+    }
+
+    let script = "echo $(cat) >>log; [ -e repaired ] || { touch repaired; exit 1; }";
+    let run = |flags| handle(&group, &format!("subscribe a --since 1h {flags}"), script).finish();
+    run("--once").reports(1, "failed for the value of a");
+
+    group.dir.shell("rm log repaired");
+    run("--once --retries 3 --on-failure stop").ok();
+    assert_eq!(stored(&group), "on on off on");
+}
+
+#[test]
+fn new_messages_get_as_much_time_as_a_slow_retry() {
+    let group = agents(1, 0);
     group.ok(0, "set a bad");
-    let mut reader = handle(&group, "subscribe a", STORE);
-    wait_failure(&mut reader);
+    group.ok(0, "set b bad");
+    let script = r#"text=$(cat); [ $text$ROUNDELAY_ATTEMPT != bad1 ] || exit 1; echo $text >>log
+        [ $text != bad ] || { until [ -e go ]; do sleep 0.05; done; sleep 3; exit 1; }"#;
+    let mut reader = handle(&group, "subscribe", script);
+    wait_stored(&group, "bad");
+
+    for number in 1..=3 {
+        group.ok(0, &format!("publish c {number}"));
+    }
+    group.dir.write("go", "");
+    wait_until("the next retry", || stored(&group).matches("bad").count() > 1);
+    assert!(stored(&group).starts_with("bad 1 2 3 bad"), "{}", stored(&group));
+    reader.stop();
+}
+
+#[test]
+fn failing_handler_does_not_hide_the_loss_of_the_agent() {
+    let mut group = with_orders("publish orders", "bad\na\n");
+    group.ok(0, "set a bad");
+    let readers = [
+        ("subscribe a", "the value of a"),
+        ("subscribe orders --since 1h", "on orders"),
+        ("subscribe orders --since 1h --parallel 2", "on orders"),
+    ];
+    let readers = readers.map(|(line, subject)| {
+        let mut reader = handle(&group, line, STORE);
+        wait_failure(&mut reader);
+        (reader, subject)
+    });
 
     group.kill(&[0]);
-    reader.expect_exit_within(3, secs(120));
+    for (mut reader, subject) in readers {
+        reader.expect_exit_within(3, secs(120));
+        reader.wait_stderr(&format!("{subject}: unfinished"));
+    }
+}
+
+#[test]
+fn only_a_file_of_the_user_or_of_root_skips() {
+    let group = with_orders("send", "bad\n");
+    let once = || handle(&group, "deliveries --as shop --once", STORE);
+    let mut first = once();
+    let failure = wait_failure(&mut first);
+    first.expect_exit(1);
+
+    let file = failure["skip_file"].as_str().unwrap();
+    group.dir.shell(&format!("touch own; ln -s \"$PWD/own\" '{file}'"));
+    once().expect_exit(1);
+
+    // Only root can give a file to another user.
+    group.dir.shell(&format!("rm '{file}'; [ $(id -u) != 0 ] || install -o 65534 own '{file}'"));
+    once().expect_exit(1);
+}
+
+#[test]
+fn skip_file_is_for_one_agent_and_one_change() {
+    let group = agents(1, 1);
+    group.ok(0, "send bad");
+    let file = |at, line| {
+        let mut command = group.command(at, line);
+        command
+            .args(["--output=json", "--", "false"])
+            .env("ROUNDELAY_STATE_DIR", group.dir.join("home"));
+        wait_failure(&mut Process::spawn(&mut command))["skip_file"].as_str().unwrap().to_owned()
+    };
+
+    assert_ne!(file(0, "deliveries --from 1"), file(1, "deliveries --from 1"));
+    assert_ne!(file(0, "members --watch"), file(0, "members --watch"));
 }
 
 #[test]

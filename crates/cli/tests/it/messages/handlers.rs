@@ -86,6 +86,26 @@ fn command_after_the_separator_is_the_handler() {
     group.run(0, "subscribe news --once -- other").prints(0, "one").reports(0, "as a topic");
     group.run(0, "deliveries --raw -- ./show").reports(2, "cannot be used with");
     group.run(0, "members -- ./show").reports(2, "--watch");
+
+    for reader in ["deliveries --once", "members --watch"] {
+        group.run(0, &format!("{reader} --arg --dry-run -- ./show")).reports(2, "--arg");
+    }
+    assert_eq!(group.ok(0, "subscribe news --once --exec-timeout 10m -- cat"), "one\n");
+}
+
+#[test]
+fn handler_that_cannot_run_is_no_topic() {
+    let group = agents(1, 0);
+    group.dir.shell("mkdir bin; touch reload.sh bin/reload.sh");
+
+    for (words, handler) in [
+        ("reload.sh", "./reload.sh"),
+        ("bin/reload.sh", "bin/reload.sh"),
+        ("missing-server -s reload", "missing-server --arg -s --arg reload"),
+    ] {
+        let line = format!("subscribe config --once -- {words}");
+        group.run(0, &line).reports(2, &format!("config --exec {handler}`"));
+    }
 }
 
 #[test]

@@ -3,15 +3,15 @@
 use super::{Consumer, tasks::Tasks};
 use crate::commands::incoming::{
     batch::{Batch, Item},
-    handler::{Handler, Outcome, Task},
+    handler::{Handler, Outcome},
     replacements::Replacement,
-    retries::Retries,
+    task::Task,
 };
-use futures_util::{StreamExt as _, future::abortable, stream::FuturesUnordered};
+use futures_util::{FutureExt as _, StreamExt as _, future::abortable, stream::FuturesUnordered};
 use roundelay_client::streams::{Place, Position};
 use std::{
     collections::{BTreeMap, VecDeque},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 struct Handling<'a, 'c> {
@@ -22,8 +22,9 @@ struct Handling<'a, 'c> {
     waiting: VecDeque<Item>,
     position: Option<Position>,
     tasks: Tasks,
-    /// Whether a retry goes before a new item. They take turns, so that neither starves the other.
-    is_turn_of_retry: bool,
+    /// New items go before retries until this time. After each retry, they get as much time as that has taken, so that
+    /// neither starves the other.
+    retries_yield_until: Instant,
     /// Whether the source may have further batches.
     is_open: bool,
     /// The topics whose current value has yet to come.
@@ -47,7 +48,7 @@ impl Consumer<'_> {
             waiting: VecDeque::new(),
             position: None,
             tasks: Tasks::default(),
-            is_turn_of_retry: false,
+            retries_yield_until: Instant::now(),
             is_open: true,
             replaced: BTreeMap::new(),
             given_up: 0,
@@ -66,14 +67,28 @@ impl Handling<'_, '_> {
         let mut pauses = FuturesUnordered::new();
 
         loop {
-            while let Some(Item::Notice(notice)) = self.waiting.pop_front_if(|it| it.is_notice()) {
+            while let Some(Item::Notice(notice)) =
+                self.waiting.pop_front_if(|it| it.is_notice() && self.consumer.wants(it))
+            {
                 self.consumer.tell_before_save(notice).await;
+            }
+
+            // The turn of the new items includes those of the next batch.
+            if self.do_retries_yield()
+                && self.wants_batch()
+                && let Some(batch) = self.consumer.next().now_or_never()
+            {
+                self.on_batch(batch);
+                continue;
             }
 
             if running.len() < self.parallel
                 && let Some((number, mut task)) = self.next_task().await
             {
-                running.push(async move { (number, handler.attempt(&mut task).await, task) });
+                let retried_at = (task.failures > 0).then(Instant::now);
+                running.push(async move {
+                    (number, handler.attempt(&mut task).await, task, retried_at)
+                });
                 continue;
             }
 
@@ -81,10 +96,12 @@ impl Handling<'_, '_> {
                 self.fail(error);
             }
             let wants_batch = self.wants_batch();
-            let waits_for_pauses = self.waits_for_pauses();
 
             tokio::select! {
-                Some((number, outcome, task)) = running.next() => {
+                Some((number, outcome, task, retried_at)) = running.next() => {
+                    if let Some(start) = retried_at {
+                        self.yield_for(start.elapsed());
+                    }
                     let Some(time) = self.on_outcome(number, outcome, &task) else { continue };
 
                     let paused = task.clone();
@@ -95,7 +112,7 @@ impl Handling<'_, '_> {
                     self.tasks.pause(number, task, abort);
                     pauses.push(pause);
                 }
-                Some(woken) = pauses.next(), if waits_for_pauses => {
+                Some(woken) = pauses.next() => {
                     if let Ok(number) = woken {
                         self.tasks.wake(number);
                     }
@@ -114,22 +131,20 @@ impl Handling<'_, '_> {
             return None;
         }
 
-        let may_start = self.consumer.left > 0
+        let may_start = self.consumer.remaining > 0
             && self.tasks.has_room(self.parallel)
             && self.waiting.front().is_some_and(|item| !self.tasks.must_wait(item));
-        if (self.is_turn_of_retry || !may_start)
+        if !(may_start && self.do_retries_yield())
             && let Some(retry) = self.tasks.start_due()
         {
-            self.is_turn_of_retry = false;
             return Some(retry);
         }
 
         let item = self.waiting.pop_front_if(|_| may_start)?;
-        self.is_turn_of_retry = true;
         match self.tasks.replace_by(&item) {
             // `--count` has already counted the older one.
             Some(older) => self.handler.tell_replaced(&older).await,
-            None => self.consumer.left -= 1,
+            None => self.consumer.remaining -= 1,
         }
 
         self.consumer.note_message();
@@ -138,6 +153,14 @@ impl Handling<'_, '_> {
             self.replaced.remove(topic);
         }
         Some(self.tasks.start(item))
+    }
+
+    fn do_retries_yield(&self) -> bool {
+        Instant::now() < self.retries_yield_until
+    }
+
+    fn yield_for(&mut self, time: Duration) {
+        self.retries_yield_until = self.retries_yield_until.max(Instant::now() + time);
     }
 
     /// Returns the pause before the next run, if the task gets one.
@@ -156,10 +179,10 @@ impl Handling<'_, '_> {
             Ok(Outcome::Replaced(replacement)) => {
                 self.tasks.remove(number);
                 self.replaced.extend(task.item.value_topic().map(|it| (it.into(), replacement)));
-                self.consumer.left += 1;
+                self.consumer.remaining += 1;
             }
             Ok(Outcome::Paused(time)) => return Some(time),
-            Ok(Outcome::Left) => self.tasks.leave(number, task.clone()),
+            Ok(Outcome::Abandoned) => self.tasks.abandon(number, task.clone()),
             Ok(Outcome::Stopped) => {}
             Err(error) => self.fail(error),
         }
@@ -182,15 +205,11 @@ impl Handling<'_, '_> {
 
     fn wants_batch(&self) -> bool {
         // The command has to fail anyway, and the rest of `--count` may never come.
-        let is_in_vain = !self.consumer.is_once && self.tasks.left().next().is_some();
+        let awaits_count = self.consumer.receive.count.is_some() && !self.consumer.is_once;
+        let is_in_vain = awaits_count && self.tasks.abandoned().next().is_some();
         let has_room = self.waiting.is_empty() && self.tasks.has_room(self.parallel);
 
-        self.is_open && self.consumer.left > 0 && has_room && !is_in_vain
-    }
-
-    /// The source of a reader without an end closes only with an error, which endless retries would hide.
-    fn waits_for_pauses(&self) -> bool {
-        self.is_open || self.handler.retries != Retries::Endless
+        self.is_open && self.consumer.remaining > 0 && has_room && !is_in_vain
     }
 
     fn on_batch(&mut self, batch: Option<Batch>) {
@@ -232,16 +251,16 @@ impl Handling<'_, '_> {
 
     /// A replacement beyond `--count` is left for the next run, like any other message.
     fn is_cut_short(&self) -> bool {
-        self.consumer.stop.is_requested() || self.consumer.left == 0
+        self.consumer.stop.is_requested() || self.consumer.remaining == 0
     }
 
     /// Fails if the handler has not applied all of its items, unless the command was stopped.
     fn verdict(mut self) -> anyhow::Result<()> {
         self.error.take().map_or(Ok(()), Err)?;
 
-        let mut left = self.tasks.left();
-        if let Some(first) = left.next() {
-            return Err(self.handler.failure(first, left.count()));
+        let mut abandoned = self.tasks.abandoned();
+        if let Some(first) = abandoned.next() {
+            return Err(self.handler.failure(first, abandoned.count()));
         }
 
         if let Some(topic) = self.replaced.keys().next().filter(|_| !self.is_cut_short()) {

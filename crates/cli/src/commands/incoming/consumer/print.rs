@@ -81,10 +81,10 @@ impl Consumer<'_> {
     /// Counts the messages of a batch. Removes and returns those beyond `--count`.
     fn admit_batch(&mut self, batch: &mut Batch) -> Vec<Item> {
         let in_blocks = count_in_blocks(batch) as u64;
-        if batch.items.len() as u64 + in_blocks > self.left || self.receive.save.is_some() {
+        if batch.items.len() as u64 + in_blocks > self.remaining || self.receive.save.is_some() {
             batch.unpack();
         } else {
-            self.left -= in_blocks;
+            self.remaining -= in_blocks;
         }
 
         let wanted = batch.items.iter().take_while(|item| self.admit(item)).count();
@@ -93,10 +93,11 @@ impl Consumer<'_> {
 
     /// Counts an item. Returns false if it is beyond `--count`.
     fn admit(&mut self, item: &Item) -> bool {
-        if item.is_notice() {
-            return true;
+        let is_wanted = self.wants(item);
+        if is_wanted && !item.is_notice() {
+            self.remaining -= 1;
         }
-        self.left.checked_sub(1).map(|left| self.left = left).is_some()
+        is_wanted
     }
 
     /// Passes the values among these items to the place, before they are written.

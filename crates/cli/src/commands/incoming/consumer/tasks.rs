@@ -3,7 +3,7 @@
 //! A message keeps its place in the line while its handler fails, so that no later one overtakes it. A value steps
 //! aside instead, and so does the change of a machine: only their latest state counts, and other topics must go on.
 
-use crate::commands::incoming::{batch::Item, handler::Task};
+use crate::commands::incoming::{batch::Item, task::Task};
 use bytes::Bytes;
 use futures_util::future::AbortHandle;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,7 +31,7 @@ enum State {
     Running,
     Paused(AbortHandle),
     /// The task gets no further run in this process.
-    Left,
+    Abandoned,
 }
 
 impl Tasks {
@@ -60,8 +60,8 @@ impl Tasks {
         self.due.push_back(number);
     }
 
-    pub(super) fn leave(&mut self, number: u64, task: Task) {
-        self.entries.insert(number, Entry { task, state: State::Left });
+    pub(super) fn abandon(&mut self, number: u64, task: Task) {
+        self.entries.insert(number, Entry { task, state: State::Abandoned });
     }
 
     pub(super) fn remove(&mut self, number: u64) -> Option<Item> {
@@ -99,9 +99,10 @@ impl Tasks {
     }
 
     /// The items that get no further run.
-    pub(super) fn left(&self) -> impl Iterator<Item = &Item> {
-        let left = self.entries.values().filter(|entry| matches!(entry.state, State::Left));
-        left.map(|entry| &entry.task.item)
+    pub(super) fn abandoned(&self) -> impl Iterator<Item = &Item> {
+        let abandoned =
+            self.entries.values().filter(|entry| matches!(entry.state, State::Abandoned));
+        abandoned.map(|entry| &entry.task.item)
     }
 
     /// The number of items whose handler has failed.
