@@ -177,8 +177,8 @@ fn new_messages_get_as_much_time_as_a_slow_retry() {
     let group = agents(1, 0);
     group.ok(0, "set a bad");
     group.ok(0, "set b bad");
-    let script = r#"text=$(cat); [ $text$ROUNDELAY_ATTEMPT != bad1 ] || exit 1; echo $text >>log
-        [ $text != bad ] || { until [ -e go ]; do sleep 0.05; done; sleep 3; exit 1; }"#;
+    let script = r"text=$(cat); [ $text$ROUNDELAY_ATTEMPT != bad1 ] || exit 1; echo $text >>log
+        [ $text != bad ] || { until [ -e go ]; do sleep 0.05; done; sleep 3; exit 1; }";
     let mut reader = handle(&group, "subscribe", script);
     wait_stored(&group, "bad");
 
