@@ -123,12 +123,12 @@ class Agent(Process):
 
 
 @contextmanager
-def group(size: int, lease: float = 20) -> Iterator[list[Agent]]:
+def group(size: int, lease: float = 20, settings: tuple[str, ...] = ()) -> Iterator[list[Agent]]:
     """Starts a group. With the default lease, even an overloaded machine loses no lock."""
     with reserved(size) as addresses, TemporaryDirectory() as home, ExitStack() as stack:
         agents = []
         for number, address in enumerate(addresses, 1):
-            flags = [f"--lease={lease}s", f"--data-dir={home}/{number}"]
+            flags = [f"--lease={lease}s", f"--data-dir={home}/{number}", *settings]
             join = ["--join", addresses[0]] if agents else []
             agents.append(stack.enter_context(Agent(f"web{number}", address, *flags, *join)))
         yield agents

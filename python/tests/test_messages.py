@@ -42,7 +42,7 @@ def test_messages_keep_position_and_bytes(other: str) -> None:
 
 @pytest.mark.slow
 def test_stream_continues_after_a_gap() -> None:
-    with group(1) as (agent,):
+    with group(1, settings=("--history-size=0",)) as (agent,):
         # More than an agent retains, and each one more than gRPC accepts by default.
         for _ in range(10):
             roundelay.send(bytes(15 << 20), agent=agent.address)

@@ -82,6 +82,8 @@ class Order:
                 raise
             except CallError as failed:
                 self._note_join()
+                if self._once and failed.code == Code.UNAVAILABLE and _api.is_refusal(failed):
+                    raise Unavailable(failed.details) from None
                 if failed.code != Code.ABORTED:
                     raise
                 if self._reader.was_reached:
