@@ -1,6 +1,6 @@
 //! The older ordered messages, which a durable member keeps on disk. `docs/internals/archive.md` has the design.
 //!
-//! The archive only copies what the order has delivered, so no send waits for it. A position that it lacks is a *hole*.
+//! The archive only copies what the order has delivered, so a send waits only if it is far behind. A position that it lacks is a *hole*.
 //!
 //! | module | job |
 //! | --- | --- |
@@ -42,7 +42,10 @@ use std::{
     },
 };
 use store::{Store, Summary};
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::{
+    sync::{Mutex, Notify, watch},
+    time::Instant,
+};
 
 pub(crate) struct Archive {
     node: Node,
@@ -58,6 +61,8 @@ pub(crate) struct Archive {
     is_writing: AtomicBool,
     /// The first position that the log and the node have to keep, because the store lacks it.
     unwritten: Arc<AtomicU64>,
+    /// When the store has last taken new messages, or had all of them.
+    advanced: watch::Sender<Instant>,
     /// Makes the archive look for missing messages.
     fetch_wanted: Arc<Notify>,
     /// The number of attempts to leave that are under way.
@@ -95,6 +100,7 @@ impl Archive {
             generation: AtomicU64::new(0),
             is_writing: AtomicBool::new(false),
             unwritten,
+            advanced: watch::Sender::new(Instant::now()),
             fetch_wanted: Arc::default(),
             departures: AtomicUsize::new(0),
             read_limits: backlog::Limits::new(),
@@ -108,6 +114,15 @@ impl Archive {
             return;
         }
 
+        tokio::select! {
+            biased;
+            () = self.closing.requested() => {}
+            () = self.follow_role() => {}
+            () = Box::pin(self.keep_limits()) => {}
+        }
+    }
+
+    async fn follow_role(&self) {
         loop {
             let observing = async {
                 self.node.wait_role(true).await;
@@ -118,7 +133,6 @@ impl Archive {
             self.node.wait_role(false).await;
             tokio::select! {
                 biased;
-                () = self.closing.requested() => return,
                 () = observing => {}
                 () = Box::pin(self.run_as_member()) => {}
             }
@@ -145,6 +159,13 @@ impl Archive {
 
     fn has_generation_of_log(&self) -> bool {
         self.generation.load(Ordering::Relaxed) == self.log.generation()
+    }
+
+    /// Reads the list of segments, unless that is done.
+    async fn load(&self) {
+        // The node knows its origin once it answers.
+        self.node.brief_status().await;
+        drop(self.with_store(|_| Ok(())).await);
     }
 
     /// Uses the store on another thread. It has the files of the group that the node knows.

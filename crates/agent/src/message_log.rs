@@ -167,6 +167,11 @@ impl Entry {
         matches!(self, Self::Api(Kind::Missed(missed)) if missed.repeats == 0)
     }
 
+    /// Whether the entry is a gap or a loss. The archive may have messages at its positions.
+    fn lacks_messages(&self) -> bool {
+        self.is_gap() || matches!(self, Self::Api(Kind::Loss(_)))
+    }
+
     fn bytes(&self) -> usize {
         ENTRY_BYTES + self.payload().map_or(0, Bytes::len)
     }
@@ -194,15 +199,22 @@ impl MessageLog {
         self.stored().entries.iter().find(|entry| entry.payload().is_some()).map(Entry::last)
     }
 
-    /// The positions after the last gap, and the size of their payloads.
+    /// The positions after the last gap or loss, and the size of their payloads.
     pub(crate) fn newest_run(&self) -> (Range<u64>, u64) {
         let stored = self.stored();
         let end = self.last() + 1;
 
-        let run = stored.entries.iter().rev().take_while(|entry| !entry.is_gap());
+        let run = stored.entries.iter().rev().take_while(|entry| !entry.lacks_messages());
         run.fold((end..end, 0), |(_, bytes), entry| {
             (entry.positions().0..end, bytes + entry.payload().map_or(0, Bytes::len) as u64)
         })
+    }
+
+    /// Whether the entries from this position on fill half of the log.
+    pub(crate) fn is_half_full_from(&self, position: u64) -> bool {
+        let half = PAYLOAD_BYTES_MAX / 2;
+        let stored = self.stored();
+        stored.bytes > half && stored.starting_at(position).map(Entry::bytes).sum::<usize>() > half
     }
 
     /// If the log may show a second copy of a message at this position, returns the first one where it cannot.

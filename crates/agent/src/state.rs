@@ -33,6 +33,8 @@ use tokio::sync::{mpsc, watch};
 
 /// The most deliveries that are stored before the events of the node get their turn.
 const DELIVERIES_PER_STEP: usize = 256;
+/// A step also ends at this size, so that it displaces no message that the archive still has to write.
+const BYTES_PER_STEP: usize = 8 << 20;
 
 /// A node that serves clients: an agent, or a peer of `roundelay multicast`.
 pub struct AgentState {
@@ -225,10 +227,18 @@ impl AgentState {
 
     /// Stores a delivery for clients, and those that are ready after it.
     pub(crate) fn note_ready(&self, first: Delivered, deliveries: &mut Deliveries) -> Vec<u64> {
+        let size = |delivered: &Delivered| match delivered {
+            Delivered::Message(message) => message.payload.len(),
+            _ => 0,
+        };
+
+        let mut bytes = size(&first);
         let mut batch = vec![(first, deliveries.origin().cloned(), deliveries.id())];
         while batch.len() < DELIVERIES_PER_STEP
+            && bytes < BYTES_PER_STEP
             && let Some(Some(next)) = deliveries.next().now_or_never()
         {
+            bytes += size(&next);
             batch.push((next, deliveries.origin().cloned(), deliveries.id()));
         }
         self.note_delivered(batch)

@@ -14,9 +14,15 @@ pub const LOCAL_HOLDS: &str = "local-holds.json";
 /// The file of the data directory with the ids of the last ordered messages. The agent writes it.
 pub const IDS: &str = "ids";
 /// The subdirectory of the data directory with the older ordered messages. The agent writes it.
-pub const ARCHIVE: &str = "history";
+pub const ARCHIVE: &str = "ordered-history";
 /// The extension of a damaged file that was set aside.
 pub const DAMAGED: &str = "damaged";
+
+/// Returns whether a file in [`ARCHIVE`] is one of the agent. Their names begin with the origin of a group.
+pub fn is_archive_name(name: &str) -> bool {
+    let is_origin = |text: &str| text.len() == 16 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    name.split_once('-').is_some_and(|(origin, _)| is_origin(origin))
+}
 
 /// A file under a temporary name, until [`Staged::commit`] renames it. Dropping it removes the file.
 #[derive(Debug)]

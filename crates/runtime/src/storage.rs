@@ -91,7 +91,7 @@ pub enum StorageError {
     /// would lose them.
     #[error(
         "the data directory {} contains durable messages, but this process is not durable; make it durable again. \
-         Only if it may lose them, delete the files order-*.log", dir.display()
+         Only if it may lose them, delete the files order-*.log and the directory ordered-history", dir.display()
     )]
     HasLog {
         /// The directory.

@@ -106,7 +106,7 @@ impl Fleet {
     }
 
     fn segments(&self, at: usize) -> Vec<PathBuf> {
-        let files = fs::read_dir(self.data_dir(at).join("history")).unwrap();
+        let files = fs::read_dir(self.data_dir(at).join("ordered-history")).unwrap();
         let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
         paths.retain(|path| path.extension().is_some());
         paths.sort();
@@ -188,7 +188,7 @@ fn agents_that_store_less_keep_only_their_memory() {
         on_fleet(Setup { storage, ..durable(2) }, |fleet| {
             fleet.send_numbered(0, 1..=LONG);
             assert_eq!(fleet.gaps_up_to(1, LONG), [1..=LONG - MEMORY]);
-            assert!(!fleet.data_dir(1).join("history").exists());
+            assert!(!fleet.data_dir(1).join("ordered-history").exists());
         });
     }
 }
@@ -286,15 +286,33 @@ fn observer_reads_through_the_member_that_has_the_messages() {
 
 #[test]
 fn reader_waits_for_the_member_that_has_the_messages() {
-    on_fleet(durable(1), |fleet| {
-        fleet.send_numbered(0, 1..=LONG);
-        let small = fleet.add_member(&["--history-size=0"]);
+    for limit in ["--history-size=0", "--history-size=200kB"] {
+        on_fleet(durable(1), |fleet| {
+            fleet.send_numbered(0, 1..=LONG);
+            let small = fleet.add_member(&[limit]);
+            fleet.wait(secs(5));
 
-        fleet.freeze(0);
-        let reader = fleet.replay(small, LONG);
-        fleet.wait(secs(25));
-        fleet.heal();
-        assert_eq!(fleet.join(reader), []);
+            fleet.freeze(0);
+            let reader = fleet.replay(small, LONG);
+            fleet.wait(secs(25));
+            fleet.heal();
+            assert_eq!(fleet.join(reader), []);
+        });
+    }
+}
+
+#[test]
+fn former_member_drops_its_history_on_a_full_disk() {
+    on_fleet(durable(4), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        fleet.resize(0, 3);
+        fleet.wait(secs(10));
+        let observer = (0..4).find(|at| !fleet.judge.is_member(fleet.name(*at))).unwrap();
+        assert!(!fleet.segments(observer).is_empty());
+
+        fleet.fill_disk(observer);
+        fleet.wait(secs(15));
+        assert!(fleet.segments(observer).is_empty());
     });
 }
 
@@ -435,7 +453,7 @@ fn branch_that_gives_way_keeps_none_of_its_messages() {
             message.sender
         });
         assert_eq!(sender, "n1");
-        assert!(fleet.data_dir(0).join("set-aside-1/history").exists());
+        assert!(fleet.data_dir(0).join("set-aside-1/ordered-history").exists());
     });
 }
 

@@ -25,6 +25,10 @@ pub(super) fn is_gap(blocks: &[v1::Delivery]) -> bool {
     matches!(blocks, [v1::Delivery { kind: Some(Kind::Missed(missed)), .. }] if missed.repeats == 0)
 }
 
+pub(super) fn begins_with_loss(blocks: &[v1::Delivery]) -> bool {
+    matches!(blocks, [v1::Delivery { kind: Some(Kind::Loss(_)), .. }, ..])
+}
+
 /// Returns the part of a block that has these positions, if there is one.
 pub(super) fn clip(mut block: v1::Delivery, positions: &Range<u64>) -> Option<v1::Delivery> {
     let whole = span(&block);

@@ -82,7 +82,7 @@ impl Archive {
         let has_holes = self.with_store(|store| Ok(store.begin_search())).await?;
         ensure!(!self.summary.borrow().lacks_room, "the disk lacks room");
 
-        let Survey { mut answers, is_partial } =
+        let Survey { mut answers, is_partial, .. } =
             if has_holes { self.survey(false).await } else { Survey::default() };
         let lists = answers.iter().enumerate();
         let offers =

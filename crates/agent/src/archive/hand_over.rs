@@ -4,6 +4,7 @@
 
 use super::{Archive, members::Survey};
 use rangemap::RangeSet;
+use roundelay::host::limits::ordered_messages;
 use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -15,29 +16,37 @@ const POLL: Duration = Duration::from_millis(250);
 /// The agent does not promise to keep the messages of others while one of these exists.
 pub(crate) struct Departure<'a> {
     archive: &'a Archive,
-    /// The positions that the others need from this agent.
-    owed: RangeSet<u64>,
 }
 
 impl Archive {
-    /// Begins to hand over the messages that the agent has on disk now, if it is a member.
     pub(crate) fn begin_departure(&self) -> Departure<'_> {
         self.departures.fetch_add(1, Ordering::Relaxed);
+        Departure { archive: self }
+    }
 
-        let is_member = self.node.view().is_some();
-        let owed = if is_member { self.summary.borrow().held.clone() } else { RangeSet::new() };
-        Departure { archive: self, owed }
+    /// Returns the positions on disk, unless they are from another group. A former member may have the only copy, too.
+    async fn owed(&self) -> RangeSet<u64> {
+        self.load().await;
+
+        let origin = self.node.origin();
+        let is_foreign = self.log.group().is_some_and(|it| it.origin != 0 && it.origin != origin);
+        if is_foreign || !self.has_generation_of_log() {
+            return RangeSet::new();
+        }
+        self.summary.borrow().held.clone()
     }
 }
 
 impl Departure<'_> {
     /// Waits until the members that stay have the messages, as long as that makes progress. The error says what they lack.
     pub(crate) async fn finish(&self, deadline: Option<Instant>) -> Result<(), String> {
+        let owed = self.archive.owed().await;
         let mut fewest = u64::MAX;
         let mut progressed = Instant::now();
 
-        while !self.owed.is_empty() {
-            let lacked = self.lacked(&self.archive.survey(true).await);
+        while !owed.is_empty() {
+            let survey = self.archive.survey(true).await;
+            let lacked = self.lacked(&owed, &survey);
             let (Some(first), Some(last)) = (lacked.first(), lacked.last()) else { break };
 
             let count = lacked.iter().map(|range| range.end - range.start).sum();
@@ -48,9 +57,10 @@ impl Departure<'_> {
 
             if progressed.elapsed() > PATIENCE || deadline.is_some_and(|it| it <= Instant::now()) {
                 return Err(format!(
-                    "no remaining member has taken all ordered messages at positions {} to {}",
+                    "no remaining member has taken all ordered messages at positions {} to {}{}",
                     first.start,
-                    last.end - 1
+                    last.end - 1,
+                    self.obstacle(&survey)
                 ));
             }
             sleep(POLL).await;
@@ -59,23 +69,41 @@ impl Departure<'_> {
     }
 
     /// Lets the departure go on until the agent exits. Dropping it would end it.
-    pub(crate) fn continue_until_exit(mut self) {
-        self.owed = RangeSet::new();
+    pub(crate) fn continue_until_exit(self) {
         std::mem::forget(self);
     }
 
-    /// Returns the positions that no member which stays has, although one of them would keep them.
-    fn lacked(&self, survey: &Survey) -> RangeSet<u64> {
-        let staying = survey.answers.iter().map(|(_, list)| list).filter(|list| !list.is_leaving);
-        let floor = match staying.clone().map(|list| list.floor).min() {
-            Some(floor) => floor,
-            None if survey.is_partial => 0,
-            // The group ends, or has no other archive.
-            None => u64::MAX,
+    /// Names a cause that does not pass by itself, with its remedy.
+    fn obstacle(&self, survey: &Survey) -> String {
+        let cause = match &survey.silent {
+            Some(name) => format!("{name} accepts no calls of this agent"),
+            None if self.archive.node.observes() => {
+                "only a member can pass them on: make this agent one with `roundelay resize`"
+                    .to_owned()
+            }
+            None => return String::new(),
         };
+        format!(" ({cause}; to give them up, restart this agent with --history-size=0)")
+    }
 
+    /// Returns the positions that no member which stays has, although one of them would keep them.
+    fn lacked(&self, owed: &RangeSet<u64>, survey: &Survey) -> RangeSet<u64> {
         // The own limits may have dropped some since the beginning.
-        let mut lacked = &self.owed & &self.archive.summary.borrow().held;
+        let mut lacked = owed & &self.archive.summary.borrow().held;
+        let staying = survey.answers.iter().map(|(_, list)| list).filter(|list| !list.is_leaving);
+
+        // Without such a member, the group ends, or has no other archive.
+        let mut floor = staying.clone().map(|list| list.floor).min().unwrap_or(u64::MAX);
+        if survey.is_partial {
+            // A silent member may keep all messages. It gets the newest ones from the order itself.
+            floor = 0;
+            let (run, _) = self.archive.log.newest_run();
+            let newest = run.start.max(run.end.saturating_sub(ordered_messages() as u64))..run.end;
+            if !newest.is_empty() {
+                lacked.remove(newest);
+            }
+        }
+
         let kept = staying.flat_map(|list| &list.segments).map(|it| it.first..it.end);
         for range in kept.chain(Some(0..floor)).filter(|range| !range.is_empty()) {
             lacked.remove(range);

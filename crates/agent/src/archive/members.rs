@@ -47,6 +47,8 @@ pub(super) struct Survey {
     pub(super) answers: Vec<(Connection, v1::ListLogResponse)>,
     /// Whether a member has not answered.
     pub(super) is_partial: bool,
+    /// One such member, if the members are known.
+    pub(super) silent: Option<Name>,
 }
 
 impl Archive {
@@ -76,12 +78,15 @@ impl Archive {
         };
 
         let mut survey = Survey::default();
-        for answer in join_all(members.into_iter().map(|it| self.list_at(it, is_leaving))).await {
+        let calls: Vec<_> = members.iter().map(|it| self.list_at(it.clone(), is_leaving)).collect();
+        let answers = join_all(calls).await;
+        for (member, answer) in members.into_iter().zip(answers) {
             match answer {
                 Ok(answer) => survey.answers.extend(answer),
-                Err(_) => survey.is_partial = true,
+                Err(_) => survey.silent = Some(member.name),
             }
         }
+        survey.is_partial = survey.silent.is_some();
         survey
     }
 

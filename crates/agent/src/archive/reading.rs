@@ -5,7 +5,6 @@ use super::{
     backlog::{Backlog, Turn},
     blocks,
     members::{BATCH_BYTES_MAX, Connection, Member},
-    store::Summary,
 };
 use crate::{
     group::route::{GROUP_TIMEOUT, RETRY_DELAY},
@@ -105,6 +104,7 @@ impl Archive {
         }
         self.check_addressee(&instance).await?;
 
+        let _turn = self.read_limits.disk_turn().await;
         let bytes_max = bytes_max.min(BATCH_BYTES_MAX) as usize;
         let mut cursor = self.log.cursor(first);
         let stored = self.read_store(first..end, bytes_max).await?;
@@ -161,7 +161,7 @@ impl Archive {
         Some(answer.found)
     }
 
-    /// Returns the batch that replaces a gap or a doubtful one from the memory.
+    /// Returns the batch that replaces a gap, a loss or a doubtful one from the memory.
     async fn read_older(
         &self,
         position: u64,
@@ -172,16 +172,26 @@ impl Archive {
         let turn = self.read_limits.disk_turn().await;
         let is_gap = blocks::is_gap(&recent);
 
-        let hole = match self.read_store(position..blocks::end(&recent), READ_BYTES).await {
+        let positions = position..blocks::end(&recent);
+        let stored = self.read_store(positions.clone(), READ_BYTES).await;
+        if blocks::begins_with_loss(&recent) {
+            return (stored.map(|stored| instead_of_loss(stored, recent)), turn);
+        }
+
+        let (hole, failure) = match stored {
             Ok(stored) if !blocks::is_gap(&stored) => return (Ok(stored), turn),
-            Err(error) if is_gap => return (Err(error), turn),
-            stored => position..blocks::end(stored.as_ref().unwrap_or(&recent)),
+            Ok(gap) => (position..blocks::end(&gap), None),
+            Err(error) => (positions, Some(error)),
         };
         drop(turn);
 
         let turn = self.read_limits.member_turn().await;
         if is_gap {
-            return (self.read_hole(hole, source, began).await, turn);
+            return match (self.read_hole(hole, source, began).await, failure) {
+                // The own store may have the messages.
+                (Ok(found), Some(error)) if blocks::is_gap(&found) => (Err(error), turn),
+                (found, _) => (found, turn),
+            };
         }
         (Ok(self.settle_doubt(position, source).await.unwrap_or(recent)), turn)
     }
@@ -197,8 +207,9 @@ impl Archive {
 
         let read = self.with_store(move |store| store.read(positions, bytes_max)).await;
         read.map_err(|error| {
-            let text = format!("the agent cannot read the messages in its data directory: {error}");
-            refused(Code::FailedPrecondition, text)
+            unavailable(format!(
+                "the agent cannot read the messages in its data directory: {error}"
+            ))
         })
     }
 
@@ -241,12 +252,16 @@ impl Archive {
 
     /// Whether the members are known to lack this position, so that a reader need not wait for them.
     async fn is_settled(&self, position: u64) -> bool {
-        let Summary { is_new, complete_before, .. } = *self.summary.borrow();
         if !self.is_readable() {
             return false;
         }
-        if !is_new {
-            return position < complete_before;
+        if !self.summary.borrow().is_new {
+            // Nobody was asked for the positions that the own limits exclude.
+            let summary = self.summary.borrow();
+            let ends = summary.held.first().zip(summary.held.last());
+            let is_inside =
+                ends.is_some_and(|(first, last)| (first.start..last.end).contains(&position));
+            return summary.is_complete && is_inside;
         }
 
         // The gap is from the log of an earlier release, whose members had no archives.
@@ -314,7 +329,8 @@ impl Reader {
 
             let (recent, _) = self.archive.read_memory(cursor, self.portion).await?;
             let is_doubtful = || self.archive.log.end_of_doubt(cursor.position).is_some();
-            if self.depth == Depth::Memory || !(blocks::is_gap(&recent) || is_doubtful()) {
+            let is_missing = blocks::is_gap(&recent) || blocks::begins_with_loss(&recent);
+            if self.depth == Depth::Memory || !(is_missing || is_doubtful()) {
                 self.source = None;
                 return Some(Ok(recent));
             }
@@ -345,6 +361,20 @@ impl Reader {
             filled = self.backlog.fill(&self.archive.read_limits, read) => filled,
         };
         Some(filled?.map(|source| self.source = source))
+    }
+}
+
+/// Chooses between a loss and the answer of the store. A loss begins at the end of the memory, so the store may have
+/// some of its messages.
+fn instead_of_loss(stored: Vec<v1::Delivery>, loss: Vec<v1::Delivery>) -> Vec<v1::Delivery> {
+    let end = blocks::end(&stored);
+    if blocks::is_gap(&stored) {
+        blocks::clip_all(loss, 1..end).collect()
+    } else if blocks::begins_with_loss(&stored) {
+        // Only the whole loss tells a reader that it has passed a part of it.
+        loss
+    } else {
+        stored
     }
 }
 

@@ -13,7 +13,7 @@ use std::{
     fs::{self, File},
     io::{self, BufReader, Read as _, Seek as _, SeekFrom},
     iter::Peekable,
-    mem::take,
+    mem::{replace, take},
     ops::Range,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
@@ -39,6 +39,8 @@ pub(super) struct Segment {
     pub(super) opened_ms: Option<u64>,
     /// The known places of records, in their order. The first record is one of them.
     landmarks: Vec<Place>,
+    /// Whether the last read has ended with an error of the device.
+    has_failed: bool,
 }
 
 /// Consecutive blocks under one checksum.
@@ -152,6 +154,24 @@ impl Segment {
         positions: Range<u64>,
         bytes_max: usize,
     ) -> Result<Vec<v1::Delivery>, Unreadable> {
+        let read = self.read_records(positions, bytes_max);
+        let has_failed = matches!(&read, Err(Unreadable::Damaged(_, it)) if is_device_error(it));
+        let is_first_failure = !replace(&mut self.has_failed, has_failed) && has_failed;
+
+        match read {
+            // A network volume can fail once.
+            Err(Unreadable::Damaged(_, error)) if is_first_failure => {
+                Err(Unreadable::ForNow(error))
+            }
+            read => read,
+        }
+    }
+
+    fn read_records(
+        &mut self,
+        positions: Range<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<v1::Delivery>, Unreadable> {
         let wanted = positions.start..positions.end.min(self.positions.end);
         let index = self.landmarks.partition_point(|it| it.position <= wanted.start) - 1;
         let mut records = Records::open(&self.path, self.landmarks[index])
@@ -182,6 +202,7 @@ impl Segment {
             time_ms: 0,
             opened_ms: None,
             landmarks: vec![Place { position, offset: 0 }],
+            has_failed: false,
         }
     }
 
@@ -192,7 +213,11 @@ impl Segment {
         loop {
             let record = match records.read() {
                 Ok(record) => record,
-                Err(error) if is_damage(&error) => return Ok(self),
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(self),
+                Err(error) if is_damage(&error) => {
+                    self.keep_damaged(&error);
+                    return Ok(self);
+                }
                 Err(error) => return Err(error),
             };
 
@@ -200,6 +225,20 @@ impl Segment {
             self.bytes = records.next.offset;
             self.time_ms = self.time_ms.max(record.time_ms);
             self.opened_ms.get_or_insert(record.time_ms);
+        }
+    }
+
+    /// Copies an open segment, because the next append overwrites all after its last good record.
+    fn keep_damaged(&self, error: &io::Error) {
+        let copy = self.path.with_extension(file::DAMAGED);
+        if !copy.exists() {
+            tracing::warn!(
+                "{} is damaged ({error}); fetching its ordered messages from position {} on from the other members, \
+                 if they have them",
+                self.path.display(),
+                self.positions.end
+            );
+            drop(fs::copy(&self.path, copy));
         }
     }
 
@@ -292,8 +331,11 @@ impl Unreadable {
 fn is_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
 
-    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof)
-        || Errno::from_io_error(error) == Some(Errno::IO)
+    matches!(error.kind(), InvalidData | NotFound | UnexpectedEof) || is_device_error(error)
+}
+
+fn is_device_error(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO)
 }
 
 fn checksum(header: &[u8], body: &[u8]) -> u32 {

@@ -65,8 +65,8 @@ pub(super) struct Summary {
     pub(super) lacks_room: bool,
     /// Whether the agent has never been a member with an archive.
     pub(super) is_new: bool,
-    /// No member had a message for any hole before this position.
-    pub(super) complete_before: u64,
+    /// Whether no member had a message for any hole between the held positions.
+    pub(super) is_complete: bool,
 }
 
 impl Store {
@@ -177,6 +177,10 @@ impl Store {
                     "{path} is damaged ({error}); fetching the ordered messages {from} to {to} from the other members, \
                      if they have them"
                 );
+
+                if from == first {
+                    drop(fs::rename(segment.path(), segment.path().with_extension(file::DAMAGED)));
+                }
 
                 // The hole exists even if the disk refuses the change.
                 drop(self.cut(first, from));
@@ -301,15 +305,12 @@ impl Store {
     }
 
     pub(super) fn summary(&self) -> Summary {
-        let held = self.held();
-        let end = held.last().map_or(0, |last| last.end);
-
         Summary {
-            held,
+            held: self.held(),
             bytes: self.bytes_from(0),
             lacks_room: self.lacks_room,
             is_new: self.is_new,
-            complete_before: if self.is_complete { end } else { 0 },
+            is_complete: self.is_complete,
         }
     }
 
@@ -372,12 +373,13 @@ impl Store {
         self.segments.remove(&first).map_or(Ok(()), |segment| remove(segment.path()))
     }
 
-    /// Removes the files of other groups, and those without a usable record.
+    /// Removes the segments of other groups, and those without a record.
     fn remove_unused(&self) -> io::Result<()> {
         let marker = format!("{}{COMPLETE}", self.prefix);
         for (name, path) in self.files()? {
             let is_used = name == marker || self.segments.values().any(|it| it.path() == path);
-            if !is_used && path.is_file() {
+            let is_damaged = path.extension().is_some_and(|it| it == file::DAMAGED);
+            if file::is_archive_name(&name) && !is_used && !is_damaged {
                 remove(&path)?;
             }
         }

@@ -1,7 +1,7 @@
 //! Copies new messages from the log in memory to the store.
 //!
 //! The node keeps them in its durable log until the store has synced them, and delivers them again after a restart. So this
-//! can wait for a large batch, and no send waits for its sync.
+//! can wait for a large batch, and a send waits only if the store is far behind.
 
 use super::{Archive, blocks, members::Connection, store::Store};
 use crate::message_log::{Cursor, Portion};
@@ -9,10 +9,17 @@ use prost::Message as _;
 use roundelay::host::{clock::wall_ms, disk};
 use roundelay_client::api::v1;
 use std::{future::pending, io, sync::atomic::Ordering, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    task::coop::consume_budget,
+    time::{Instant, sleep, timeout, timeout_at},
+};
 
 /// The time between two writes, unless many messages arrive. The limits are checked as often.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two checks of the limits while the agent does not write.
+const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// New messages wait at most this long for one write.
+const PATIENCE: Duration = Duration::from_secs(5);
 /// A write ends with the block that reaches this size.
 const WRITE_BYTES: usize = 8 << 20;
 
@@ -30,11 +37,47 @@ impl Archive {
         }
     }
 
+    /// Waits while further messages could displace unwritten ones from the log, unless the store hangs.
+    pub(crate) async fn wait_for_room(&self) {
+        let mut advanced = self.advanced.subscribe();
+
+        loop {
+            let deadline = *advanced.borrow_and_update() + PATIENCE;
+            let is_working = self.is_writing.load(Ordering::Relaxed) && Instant::now() < deadline;
+            let unwritten = self.unwritten.load(Ordering::Relaxed);
+            if !is_working || !self.log.is_half_full_from(unwritten) {
+                return;
+            }
+
+            if timeout_at(deadline, advanced.changed()).await.is_err() {
+                tracing::warn!(
+                    "the agent cannot store ordered messages as fast as they arrive, so its history may lack some from \
+                     position {unwritten} on; check the disk of its data directory"
+                );
+            }
+        }
+    }
+
+    /// Applies the limits while the agent does not write, as on a former member. Never returns.
+    pub(super) async fn keep_limits(&self) {
+        self.load().await;
+
+        loop {
+            let has_work = {
+                let summary = self.summary.borrow();
+                !summary.held.is_empty() || summary.lacks_room
+            };
+            if has_work && !self.is_writing.load(Ordering::Relaxed) {
+                drop(self.with_store(trim).await);
+            }
+            sleep(IDLE_INTERVAL).await;
+        }
+    }
+
     /// Waits for a view, and then writes and fetches until the positions of the log start again.
     pub(super) async fn run_as_member(&self) {
         // An agent shows its messages in the status even if it never finds its group.
-        self.node.brief_status().await;
-        drop(self.with_store(|_| Ok(())).await);
+        self.load().await;
 
         self.node.wait_installed().await;
         let Some(begin) = self.log.begin().await else { return pending().await };
@@ -110,7 +153,10 @@ impl Archive {
 
         loop {
             self.keep_from(next);
-            let Some(position) = next.filter(|next| *next <= last) else { return Ok(()) };
+            let Some(position) = next.filter(|next| *next <= last) else {
+                self.advanced.send_replace(Instant::now());
+                return Ok(());
+            };
 
             let cursor = Cursor { generation, position };
             let Some((blocks, end)) = self.collect(cursor, last).await else { return Ok(()) };
@@ -120,6 +166,7 @@ impl Archive {
                 trim(store)
             };
             next = self.with_store(write).await?;
+            self.advanced.send_replace(Instant::now());
         }
     }
 
@@ -143,6 +190,7 @@ impl Archive {
                 collected.extend(blocks::clip_all(found, cursor.position..end));
             }
             cursor.position = end;
+            consume_budget().await;
         }
 
         (!self.log.is_stale(cursor)).then_some((collected, cursor.position))

@@ -78,9 +78,15 @@ impl Program for Daemon<'_> {
             self.node.wait_plan(|plan| plan.view < first).await
         };
 
+        // The node slows the senders while its deliveries are unread.
+        let next_delivery = async {
+            self.state.calls.archive.wait_for_room().await;
+            self.deliveries.next().await
+        };
+
         tokio::select! {
             _ = observes_low_fences, if self.fence_above > 0 => Some(Step::FencesTooLow),
-            delivered = self.deliveries.next() => delivered.map(Step::Delivered),
+            delivered = next_delivery => delivered.map(Step::Delivered),
             Some(()) = self.reload.requested() => Some(Step::Reload),
             address = self.state.group.stray.join_requested() => address.map(Step::Join),
         }

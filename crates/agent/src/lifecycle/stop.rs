@@ -99,6 +99,7 @@ impl<'a> Stop<'a> {
 
         // The successor needs the job records, too.
         let data = self.state.group.begin_hand_over();
+        // The departure of the drain lasts until the exit, so the agent still counts as leaving after this one.
         let departure = self.is_for_good().then(|| self.state.calls.archive.begin_departure());
         drop(timeout_at(deadline, self.node.hand_over()).await);
 
@@ -116,7 +117,7 @@ impl<'a> Stop<'a> {
             && let Err(lack) = Box::pin(departure.finish(Some(deadline))).await
         {
             self.report_loss(&format!(
-                "{lack}. Keep the data directory, and start this agent again"
+                "{lack}. Keep the data directory, and start this agent again. If it then observes, make it a member with `roundelay resize`"
             ))
             .await;
         }

@@ -27,7 +27,7 @@ impl MessageLog {
         Some((entries.pop()?.kind?, next))
     }
 
-    /// Like [`MessageLog::read`], with the following entries that belong to the portion. A gap comes alone.
+    /// Like [`MessageLog::read`], with the following entries that belong to the portion. A gap or a loss comes alone.
     pub(crate) async fn read_batch(
         &self,
         Cursor { generation, position }: Cursor,
@@ -57,14 +57,14 @@ impl MessageLog {
         let mut next = position;
         let mut bytes = 0;
         for entry in stored.starting_at(position) {
-            if entry.positions().0 > next || (entry.is_gap() && next > position) {
+            if entry.positions().0 > next || (entry.lacks_messages() && next > position) {
                 break;
             }
 
             entries.push(entry);
             next = entry.last() + 1;
             bytes += entry.bytes();
-            if portion == Portion::One || entry.is_gap() || bytes >= READ_BYTES {
+            if portion == Portion::One || entry.lacks_messages() || bytes >= READ_BYTES {
                 break;
             }
         }

@@ -417,7 +417,7 @@ Examples:
 
 Each member keeps the last 1 GiB of messages on disk, unless its --history-size or --history-age says otherwise.")]
 pub(crate) struct Deliveries {
-    /// Start at this position, or at the oldest message that the agent still has [default: the next message; with --once, the oldest]
+    /// Start at this position, or at the oldest message that the group still has [default: the next message; with --once, the oldest]
     #[arg(long, value_name = "N", value_parser = number(1..=u64::MAX))]
     pub(crate) from: Option<u64>,
 

@@ -131,8 +131,16 @@ impl Log {
 
         // The next group may be another branch with the same origin, and have other messages at these positions.
         let archive = self.dir.join(file::ARCHIVE);
-        if archive.exists() {
-            fs::remove_dir_all(&archive).map_err(failed("remove", &archive))?;
+        if archive.is_dir() {
+            // The directory stays, because it may be a link or a mount point.
+            for entry in fs::read_dir(&archive).map_err(failed("read", &archive))? {
+                let entry = entry.map_err(failed("read", &archive))?;
+                if entry.file_name().to_str().is_some_and(file::is_archive_name) {
+                    let path = entry.path();
+                    fs::remove_file(&path).map_err(failed("remove", &path))?;
+                }
+            }
+            sync(&archive)?;
         }
 
         // Makes sure that the deleted files cannot reappear after a crash.

@@ -214,3 +214,27 @@ fn fetch_begins_with_the_newest_and_ends_at_the_limit() {
     assert_eq!(readable(&mut store), [(88, 103)]);
     assert_eq!(store.list().floor, 88);
 }
+
+#[test]
+fn damaged_and_foreign_files_stay() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir, limited());
+    write(&mut store, 1..21, 0);
+
+    let all = paths(&store);
+    let damaged = [&all[0], &all[2]];
+    for path in damaged {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[100] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+    let foreign = store.dir().join("notes.txt");
+    fs::write(&foreign, "mine").unwrap();
+
+    let mut store = open(&dir, limited());
+    assert_eq!(readable(&mut store), [(9, 16)]);
+    store.confirm(21).unwrap();
+
+    assert!(foreign.exists());
+    assert!(damaged.iter().all(|path| path.with_extension(file::DAMAGED).exists()));
+}

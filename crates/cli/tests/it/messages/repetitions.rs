@@ -33,8 +33,7 @@ fn pipe_beyond_the_window_is_not_sent_again() {
     group.spawn(0, "send --id long").pipe(&numbers(10_002)).reports(0, "cannot protect");
     group.spawn(0, "send --id long").pipe("1\n").reports(1, "no longer protects");
 
-    let ended = group.run(0, "deliveries --from 1 --once").reports(1, "positions 1 to 2:");
-    assert_eq!(ended.stdout.lines().count(), 10_000);
+    assert_eq!(group.ok(0, "deliveries --from 1 --once").lines().count(), 10_002);
 }
 
 #[test]
