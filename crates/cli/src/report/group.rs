@@ -102,11 +102,16 @@ impl AgentStatus {
 }
 
 impl HistoryLine {
-    fn describe(self) -> String {
+    /// An observer has no history, and reports that of its member.
+    fn describe(self, member: Option<&str>) -> String {
         let Self { oldest_position, bytes, lacks_room } = self;
         let size = (bytes > 0).then(|| format!(", {} on disk", bytes_text(bytes)));
         let warning = if lacks_room { "; the disk is nearly full, so free some space" } else { "" };
-        format!("history: from position {oldest_position}{}{warning}", size.unwrap_or_default())
+        let owner = member.map(|name| format!(" of {name}")).unwrap_or_default();
+        format!(
+            "history{owner}: from position {oldest_position}{}{warning}",
+            size.unwrap_or_default()
+        )
     }
 }
 
@@ -188,7 +193,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     } else if let (Some(promotion), Some(size)) = (status.promotion, status.size) {
         lines.push(format!("the group keeps {size} members; this agent {}", promotion.describe()));
     }
-    lines.extend(status.history.map(HistoryLine::describe));
+    lines.extend(status.history.map(|it| it.describe(status.through.as_deref())));
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(|stray| stray.calls().text));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
@@ -277,7 +282,10 @@ mod tests {
     fn history_has_its_oldest_position_and_size() {
         let history = Some(v1::History { oldest: 7, bytes: 300 << 20, lacks_room: false });
         let status = v1::StatusResponse { view: 4, quorum: true, history, ..<_>::default() };
-        assert!(describe(status).ends_with("history: from position 7, 300 MiB on disk"));
+        assert!(describe(status.clone()).ends_with("history: from position 7, 300 MiB on disk"));
+
+        let observer = v1::StatusResponse { through: "web2".into(), ..status };
+        assert!(describe(observer).contains("history of web2: from position 7"));
     }
 
     /// The machines that `status` names may be running already, but without their data.
