@@ -62,6 +62,21 @@ fn distant() -> Setup {
 }
 
 #[test]
+fn large_message_without_a_receipt_holds_up_no_other_one() {
+    on_fleet(Setup::of(2), |fleet| {
+        fleet.cut_off(&[0]);
+        let waiting =
+            fleet.timed(0, async |client| client.publish("files", vec![0; 16 << 20]).await);
+        fleet.wait(secs(10));
+
+        let began = trace::now();
+        fleet.publish_unconfirmed(0, "files", vec![0; 200 << 10]);
+        assert!(trace::now() < began + secs(5));
+        expect_spreading(&fleet.join(waiting).0.unwrap_err());
+    });
+}
+
+#[test]
 fn receipt_takes_one_round_trip_and_outlasts_the_agent() {
     for at in [0, OBSERVER] {
         on_fleet(distant(), |fleet| {

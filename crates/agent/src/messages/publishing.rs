@@ -210,10 +210,12 @@ impl Publisher {
 
 impl Messages {
     /// Publishes one message that is no value, and waits for its audience, or else for one other agent.
+    ///
+    /// Before each such wait, it calls `on_stored`, because it no longer has the payload of the request.
     pub(crate) async fn publish_plain(
         self: &Arc<Self>,
         request: v1::PublishRequest,
-        on_stored: impl FnOnce(),
+        on_stored: impl Fn(),
     ) -> Result<v1::PublishResponse, Status> {
         self.publish_one(request, Retention::None, None, on_stored).await
     }
@@ -224,7 +226,7 @@ impl Messages {
         request: v1::PublishRequest,
         retention: Retention,
         deadline: Option<Duration>,
-        on_stored: impl FnOnce(),
+        on_stored: impl Fn(),
     ) -> Result<v1::PublishResponse, Status> {
         let v1::PublishRequest { topic, payload, audience, id, is_patient } = request;
         let topic = to_topic(&topic)?;
@@ -259,11 +261,16 @@ impl Messages {
             }
             Some(sequence) => {
                 drop(payload);
+                on_stored();
                 publisher.confirm_first_copy(id).await?;
                 sequence
             }
             None if is_value => self.change_value(topic, payload, id, retention, deadline).await?,
-            None => publisher.enqueue_new(topic, vec![payload], id).await?.await.remove(0)?,
+            None => {
+                let confirmed = publisher.enqueue_new(topic, vec![payload], id).await?;
+                on_stored();
+                confirmed.await.remove(0)?
+            }
         };
 
         on_stored();

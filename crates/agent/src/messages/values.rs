@@ -30,7 +30,7 @@ impl Messages {
         self: &Arc<Self>,
         request: v1::RetainRequest,
         fencing: &Arc<Fencing>,
-        on_stored: impl FnOnce(),
+        on_stored: impl Fn(),
     ) -> Result<v1::PublishResponse, Status> {
         let holder = Holder::of(&request, fencing);
         let condition = request.condition.map(Condition::parse).transpose()?;
