@@ -48,6 +48,9 @@ pub const DESCRIPTORS: &[u8] = include_bytes!("generated/roundelay.client.v1.bin
 /// The metadata key under which `Deliveries` reports its first position.
 pub const FROM: &str = "roundelay-from";
 
+/// The metadata key that marks the error of `Deliveries` if the members with older messages are out of reach.
+pub const CUT_OFF: &str = "roundelay-cut-off";
+
 /// The size limit of a request, in bytes: a rumor with its metadata.
 pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
 /// The size limit of an answer, in bytes: the same with a cursor.

@@ -14,7 +14,7 @@ use futures_util::{Stream, StreamExt as _, future::Either, stream};
 use prost::Message as _;
 use roundelay::Delivery;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::{invalid, refused, unavailable, v1};
+use roundelay_client::api::{CUT_OFF, invalid, refused, unavailable, v1};
 use std::{
     iter,
     ops::Range,
@@ -24,7 +24,7 @@ use std::{
     },
 };
 use tokio::time::{Instant, sleep};
-use tonic::{Code, Status};
+use tonic::{Code, Status, metadata::MetadataValue};
 
 /// A reader takes this much from the disk at a time.
 const READ_BYTES: usize = 512 << 10;
@@ -258,10 +258,11 @@ impl Archive {
         if !self.summary.borrow().is_new {
             // Nobody was asked for the positions that the own limits exclude.
             let summary = self.summary.borrow();
-            let ends = summary.held.first().zip(summary.held.last());
-            let is_inside =
-                ends.is_some_and(|(first, last)| (first.start..last.end).contains(&position));
-            return summary.is_complete && is_inside;
+            let was_asked_for = summary
+                .held
+                .last()
+                .is_some_and(|last| (summary.floor..last.end).contains(&position));
+            return summary.is_complete && was_asked_for;
         }
 
         // The gap is from the log of an earlier release, whose members had no archives.
@@ -391,9 +392,12 @@ fn unpack(batch: Vec<v1::Delivery>, portion: Portion) -> impl Iterator<Item = v1
 
 fn cut_off(positions: &Range<u64>) -> Status {
     let Range { start, end } = positions;
-    unavailable(format!(
+    let mut error = unavailable(format!(
         "the agent lacks the messages at positions {start} to {}, and cannot reach the members that may have them; \
          run `roundelay doctor`, or begin at position {end}",
         end - 1
-    ))
+    ));
+
+    error.metadata_mut().insert(CUT_OFF, MetadataValue::from_static("true"));
+    error
 }

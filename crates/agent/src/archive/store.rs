@@ -65,8 +65,9 @@ pub(super) struct Summary {
     pub(super) lacks_room: bool,
     /// Whether the agent has never been a member with an archive.
     pub(super) is_new: bool,
-    /// Whether no member had a message for any hole between the held positions.
+    /// Whether no member had a message for any hole from `floor` on.
     pub(super) is_complete: bool,
+    pub(super) floor: u64,
 }
 
 impl Store {
@@ -301,7 +302,14 @@ impl Store {
             time_ms: segment.time_ms,
         };
         let segments = self.segments.values().map(describe).collect();
-        v1::ListLogResponse { segments, floor: self.floor, is_leaving: false }
+        v1::ListLogResponse { segments, floor: self.known_floor(), is_leaving: false }
+    }
+
+    /// The floor is not saved, so after a start, a full store counts as having dropped all before its first segment.
+    fn known_floor(&self) -> u64 {
+        let is_full = self.bytes_from(0) > self.bytes_max - self.bytes_max / 32;
+        let first = self.segments.keys().next().filter(|_| is_full);
+        first.map_or(self.floor, |first| self.floor.max(*first))
     }
 
     pub(super) fn summary(&self) -> Summary {
@@ -311,6 +319,10 @@ impl Store {
             lacks_room: self.lacks_room,
             is_new: self.is_new,
             is_complete: self.is_complete,
+            floor: match self.segments.keys().next() {
+                Some(first) if self.retention.age.is_some() => *first,
+                _ => self.known_floor(),
+            },
         }
     }
 

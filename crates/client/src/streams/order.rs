@@ -3,7 +3,7 @@
 use super::{Batch, Item, Notice, Position, unreachable_end, wait};
 use crate::{
     api::{
-        FROM, Failure,
+        CUT_OFF, FROM,
         readiness::Subject,
         v1::{self, delivery::Kind},
     },
@@ -237,12 +237,14 @@ impl<I: From<Item>> Source<I> {
             let error = next.as_ref().err();
             let is_replaced = error.is_some_and(|it| it.code() == Code::Aborted);
             // The agent lacks older messages and a majority. A follower waits for that, as it does for new messages.
-            let is_cut_off = error.is_some_and(|it| Failure::of(it) == Failure::RefusedForNow);
+            let is_cut_off = error.is_some_and(|it| it.metadata().contains_key(CUT_OFF));
             if (is_replaced && checks_group) || (is_cut_off && self.options.once.is_none()) {
                 self.reopen();
                 break;
             }
 
+            // A single pass tries again only within its time limit.
+            let next = if is_cut_off { Ok(link.check(next)?) } else { next };
             let kind = link.stream_item(next)?;
             if let Some((first, last)) = self.reader.passed_part(&kind) {
                 self.items.push(Item::warning(format!(

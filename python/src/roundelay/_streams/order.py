@@ -82,7 +82,7 @@ class Order:
                 raise
             except CallError as failed:
                 self._note_join()
-                if self._once and failed.code == Code.UNAVAILABLE and _api.is_refusal(failed):
+                if self._once and "roundelay-cut-off" in failed.metadata:
                     raise Unavailable(failed.details) from None
                 if failed.code != Code.ABORTED:
                     raise
