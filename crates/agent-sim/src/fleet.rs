@@ -347,6 +347,12 @@ impl Fleet {
         self.world.network().throttle(self.hosts[at].machine.ip, bytes_per_second);
     }
 
+    /// Like [`Self::throttle`], for the connections that begin later.
+    pub(crate) fn throttle_new(&mut self, at: usize, bytes_per_second: u32) {
+        self.impair(at, "slow uplink", Impairment::SlowUplink);
+        self.world.network().throttle_new(self.hosts[at].machine.ip, bytes_per_second);
+    }
+
     pub(crate) fn slow_down_disk(&mut self, at: usize, delay: Duration) {
         self.impair(at, "slow disk", Impairment::SlowDisk);
         self.hosts[at].machine.disk().delay = delay;

@@ -67,6 +67,10 @@ pub(crate) struct Archive {
     fetch_wanted: Arc<Notify>,
     /// The number of attempts to leave that are under way.
     departures: AtomicUsize,
+    /// The number of positions that they wait for.
+    untaken: AtomicU64,
+    /// The last read at another member.
+    transfer: watch::Sender<members::Transfer>,
     read_limits: backlog::Limits,
     closing: Shutdown,
 }
@@ -103,6 +107,8 @@ impl Archive {
             advanced: watch::Sender::new(Instant::now()),
             fetch_wanted: Arc::default(),
             departures: AtomicUsize::new(0),
+            untaken: AtomicU64::new(0),
+            transfer: watch::Sender::default(),
             read_limits: backlog::Limits::new(),
             closing: Shutdown::new(),
         }
@@ -144,8 +150,9 @@ impl Archive {
         let summary = self.summary.borrow();
         let on_disk = summary.held.first().filter(|_| self.is_readable()).map(|held| held.start);
         let oldest = on_disk.into_iter().chain(self.log.first_message()).min()?;
+        let untaken = self.untaken.load(Ordering::Relaxed);
 
-        Some(v1::History { oldest, bytes: summary.bytes, lacks_room: summary.lacks_room })
+        Some(v1::History { oldest, bytes: summary.bytes, lacks_room: summary.lacks_room, untaken })
     }
 
     /// Whether the store and the log have positions of the same order.

@@ -267,7 +267,11 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         majority: member.majority,
         awaited_members: member.awaited_members,
         full_members: member.full_members,
-        history: member.history.map(|history| v1::History { lacks_room: false, ..history }),
+        history: member.history.map(|history| v1::History {
+            lacks_room: false,
+            untaken: 0,
+            ..history
+        }),
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,

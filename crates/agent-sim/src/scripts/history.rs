@@ -18,6 +18,9 @@ const MEMORY: u64 = 40;
 /// A long history has this many messages.
 const LONG: u64 = 300;
 const MESSAGE_BYTES: usize = 1000;
+/// A slow link needs 40 s for a large message.
+const LARGE_BYTES: usize = 1_000_000;
+const SLOW_BYTES_PER_SECOND: u32 = 25_000;
 
 fn durable(machines: usize) -> Setup {
     let limits = Limits { ordered_messages: Some(MEMORY as usize), ..Limits::default() };
@@ -33,6 +36,13 @@ impl Fleet {
     fn send_numbered(&mut self, at: usize, positions: RangeInclusive<u64>) {
         self.send_burst(at, positions);
         self.wait(secs(2));
+    }
+
+    /// Sends a long history through the first machine, which begins with a large message.
+    fn send_large_history(&mut self) {
+        let large = text("n0", 1) + &" ".repeat(LARGE_BYTES);
+        self.call(0, async move |client| client.send(large).await.unwrap());
+        self.send_numbered(0, 2..=LONG);
     }
 
     /// Sends messages that name their sender and the expected position.
@@ -63,7 +73,8 @@ impl Fleet {
             while next <= last {
                 let positions = match stream.next().await.unwrap().unwrap() {
                     Event::Message(it) => {
-                        assert_eq!(it.payload, text(&it.sender, it.position));
+                        let expected = text(&it.sender, it.position);
+                        assert_eq!(it.payload.trim_ascii_end(), expected.as_bytes());
                         it.position..=it.position
                     }
                     Event::Gap(positions) => {
@@ -335,7 +346,7 @@ fn history_survives_the_replacement_of_all_members() {
         }
 
         // The new members need longer for the history than the old ones for their stops.
-        (0..3).for_each(|old| fleet.throttle(old, 100_000));
+        (0..3).for_each(|old| fleet.throttle_new(old, 100_000));
         for old in 0..3 {
             fleet.add_member(&[]);
             fleet.retire(old);
@@ -348,14 +359,31 @@ fn history_survives_the_replacement_of_all_members() {
 fn members_that_leave_together_wait_for_their_successors() {
     on_fleet(durable(3), |fleet| {
         fleet.resize(0, 3);
-        fleet.send_numbered(0, 1..=LONG);
+        fleet.send_large_history();
         let successors = [(); 3].map(|()| fleet.add_member(&[]));
 
-        (0..3).for_each(|old| fleet.throttle(old, 100_000));
+        // The transfer takes longer than the limit of a stop.
+        (0..3).for_each(|old| fleet.throttle_new(old, SLOW_BYTES_PER_SECOND));
         for leaving in [0, 1, 2].map(|old| fleet.leave(old)) {
             fleet.join(leaving).unwrap();
         }
         assert_eq!(fleet.gaps_up_to(successors[0], LONG), []);
+    });
+}
+
+#[test]
+fn leave_waits_for_a_batch_on_a_slow_link() {
+    on_fleet(durable(1), |fleet| {
+        fleet.send_large_history();
+        fleet.throttle_new(0, SLOW_BYTES_PER_SECOND);
+        let new = fleet.add_member(&[]);
+
+        let leaving = fleet.leave(0);
+        fleet.wait(secs(10));
+        assert_eq!(fleet.history(0).untaken, LONG - MEMORY);
+
+        fleet.join(leaving).unwrap();
+        assert_eq!(fleet.gaps_up_to(new, LONG), []);
     });
 }
 
@@ -370,6 +398,7 @@ fn leave_fails_while_no_successor_can_fetch() {
         let leaving = fleet.leave(0);
         let error = fleet.join(leaving).unwrap_err().to_string();
         assert!(error.contains("ordered messages at positions 1 to 260"), "{error}");
+        assert_eq!(fleet.history(0).untaken, 0);
 
         fleet.heal();
         fleet.retire(0);

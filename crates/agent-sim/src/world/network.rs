@@ -37,6 +37,8 @@ pub(crate) struct Network {
     barred_callers: BTreeSet<IpAddr>,
     /// The share of the packets from and to each machine that get lost, in percent.
     losses: BTreeMap<IpAddr, usize>,
+    /// The time for one byte on each new connection from a machine to another one.
+    byte_times: BTreeMap<IpAddr, Duration>,
     /// The stalls of open connections, each with the lossy machine and its peer. The fleet takes them after each step.
     pub(crate) stalls: Vec<([IpAddr; 2], Range<Duration>)>,
     latency: Duration,
@@ -71,6 +73,7 @@ impl Network {
             cuts: BTreeSet::new(),
             barred_callers: BTreeSet::new(),
             losses: BTreeMap::new(),
+            byte_times: BTreeMap::new(),
             stalls: Vec::new(),
             latency,
             dice,
@@ -101,6 +104,11 @@ impl Network {
         }
     }
 
+    /// Like [`Self::throttle`], for the connections that begin later.
+    pub(crate) fn throttle_new(&mut self, host: IpAddr, bytes_per_second: u32) {
+        self.byte_times.insert(host, Duration::from_secs(1) / bytes_per_second);
+    }
+
     pub(crate) fn lose_packets(&mut self, host: IpAddr, percent: usize) {
         self.losses.insert(host, percent);
     }
@@ -109,6 +117,7 @@ impl Network {
         self.cuts.clear();
         self.barred_callers.clear();
         self.losses.clear();
+        self.byte_times.clear();
         self.ends.iter_mut().for_each(|end| end.byte_time = Duration::ZERO);
     }
 
@@ -239,7 +248,11 @@ impl Network {
         self.add_end(End::new(owner, local, remote, latency))
     }
 
-    fn add_end(&mut self, end: End) -> usize {
+    fn add_end(&mut self, mut end: End) -> usize {
+        if end.remote_host() != end.owner.host {
+            end.byte_time = self.byte_times.get(&end.owner.host).copied().unwrap_or_default();
+        }
+
         let id = self.ends.len();
         self.ends.push(end);
         self.change(id, |end| end.send(Segment::Open));

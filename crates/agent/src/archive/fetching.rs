@@ -41,6 +41,7 @@ impl Archive {
         let list = self.with_store(|store| Ok(store.list())).await;
         let mut list = list.map_err(|error| unavailable(error.to_string()))?;
         list.is_leaving = self.departures.load(Ordering::Relaxed) > 0;
+        list.is_fetching = self.transfer.borrow().is_under_way();
 
         let (Range { start: first, end }, bytes) = self.log.newest_run();
         list.segments.push(v1::LogSegment { first, end, bytes, time_ms: wall_ms() });

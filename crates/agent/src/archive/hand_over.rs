@@ -4,14 +4,14 @@
 
 use super::{Archive, members::Survey};
 use rangemap::RangeSet;
-use roundelay::host::limits::ordered_messages;
+use roundelay::{backoff::Backoff, host::limits::ordered_messages};
 use std::{sync::atomic::Ordering, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// A hand-over fails when it has made no progress for this time.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// The pause between two surveys of the members.
-const POLL: Duration = Duration::from_millis(250);
+/// The pauses between the surveys of the members. They grow, because each survey takes a part of a slow link.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(2));
 
 /// The agent does not promise to keep the messages of others while one of these exists.
 pub(crate) struct Departure<'a> {
@@ -39,23 +39,29 @@ impl Archive {
 
 impl Departure<'_> {
     /// Waits until the members that stay have the messages, as long as that makes progress. The error says what they lack.
-    pub(crate) async fn finish(&self, deadline: Option<Instant>) -> Result<(), String> {
+    ///
+    /// It calls `on_wait` whenever it has decided to go on waiting.
+    pub(crate) async fn finish(&self, mut on_wait: impl FnMut()) -> Result<(), String> {
         let owed = self.archive.owed().await;
         let mut fewest = u64::MAX;
         let mut progressed = Instant::now();
+        let mut backoff = BACKOFF;
 
         while !owed.is_empty() {
             let survey = self.archive.survey(true).await;
             let lacked = self.lacked(&owed, &survey);
+            let count: u64 = lacked.iter().map(|range| range.end - range.start).sum();
+            self.archive.untaken.store(count, Ordering::Relaxed);
             let (Some(first), Some(last)) = (lacked.first(), lacked.last()) else { break };
 
-            let count = lacked.iter().map(|range| range.end - range.start).sum();
-            if count < fewest {
-                fewest = count;
+            // One batch can take minutes, and a member may first need other positions than these.
+            let is_fetching = survey.answers.iter().any(|(_, it)| it.is_fetching && !it.is_leaving);
+            if count < fewest || is_fetching {
+                fewest = fewest.min(count);
                 progressed = Instant::now();
             }
 
-            if progressed.elapsed() > PATIENCE || deadline.is_some_and(|it| it <= Instant::now()) {
+            if progressed.elapsed() > PATIENCE {
                 return Err(format!(
                     "no remaining member has taken all ordered messages at positions {} to {}{}",
                     first.start,
@@ -63,7 +69,9 @@ impl Departure<'_> {
                     self.obstacle(&survey)
                 ));
             }
-            sleep(POLL).await;
+
+            on_wait();
+            backoff.wait().await;
         }
         Ok(())
     }
@@ -115,5 +123,6 @@ impl Departure<'_> {
 impl Drop for Departure<'_> {
     fn drop(&mut self) {
         self.archive.departures.fetch_sub(1, Ordering::Relaxed);
+        self.archive.untaken.store(0, Ordering::Relaxed);
     }
 }

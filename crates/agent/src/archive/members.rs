@@ -17,9 +17,9 @@ use roundelay_client::{
     api::{unavailable, v1},
     connection::Client,
 };
-use std::{ops::Range, time::Duration};
+use std::{mem::replace, ops::Range, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Response, Status};
+use tonic::Status;
 
 /// The size of a batch from a member adapts to its link, between these bounds.
 const BATCH_BYTES_MIN: u32 = 64 << 10;
@@ -28,6 +28,8 @@ pub(super) const BATCH_BYTES_MAX: u32 = 1 << 20;
 const BATCH_TIME: Duration = Duration::from_millis(500);
 /// The largest message takes less time on the slowest link.
 const CALL_TIMEOUT: Duration = Duration::from_secs(200);
+/// A list needs a new connection, whose round trips wait behind the batches on a slow link.
+const LIST_TIMEOUT: Duration = Duration::from_secs(12);
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Member {
@@ -49,6 +51,29 @@ pub(super) struct Survey {
     pub(super) is_partial: bool,
     /// One such member, if the members are known.
     pub(super) silent: Option<Name>,
+}
+
+/// A read at another member, with the pause after it. A member that leaves counts it as progress.
+#[derive(Default)]
+pub(super) struct Transfer {
+    first: u64,
+    until: Option<Instant>,
+}
+
+impl Transfer {
+    pub(super) fn is_under_way(&self) -> bool {
+        self.until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// A repeated read does not count, because a member that cannot store a batch would read it without end.
+    fn begin(&mut self, first: u64) {
+        let is_new = replace(&mut self.first, first) != first;
+        self.until = is_new.then(|| Instant::now() + CALL_TIMEOUT);
+    }
+
+    fn end(&mut self, pause: Duration) {
+        self.until = self.until.map(|_| Instant::now() + pause);
+    }
 }
 
 impl Archive {
@@ -78,12 +103,17 @@ impl Archive {
         };
 
         let mut survey = Survey::default();
-        let calls: Vec<_> = members.iter().map(|it| self.list_at(it.clone(), is_leaving)).collect();
+        let mut calls = Vec::new();
+        for member in &members {
+            let call = Box::pin(self.list_at(member.clone(), is_leaving));
+            calls.push(self.answer_of(member, LIST_TIMEOUT, call));
+        }
+
         let answers = join_all(calls).await;
-        for (member, answer) in members.into_iter().zip(answers) {
+        for (member, answer) in members.iter().zip(answers) {
             match answer {
-                Ok(answer) => survey.answers.extend(answer),
-                Err(_) => survey.silent = Some(member.name),
+                Ok(Ok(answer)) => survey.answers.extend(answer),
+                Ok(Err(_)) | Err(_) => survey.silent = Some(member.name.clone()),
             }
         }
         survey.is_partial = survey.silent.is_some();
@@ -92,8 +122,7 @@ impl Archive {
 
     /// Connects to a member. Returns None if the agents have no key to call each other.
     pub(super) async fn connect(&self, member: Member) -> anyhow::Result<Option<Connection>> {
-        let dialed = timeout(ANSWER_TIMEOUT, Box::pin(self.group.dial(&member.name))).await??;
-        Ok(dialed.map(|it| Connection { member, calls: it.calls, batch_bytes: BATCH_BYTES_MIN }))
+        timeout(ANSWER_TIMEOUT, self.dial(member)).await?
     }
 
     /// Reads one batch at a member, from the first of these positions on.
@@ -110,9 +139,16 @@ impl Archive {
         };
 
         let began = Instant::now();
-        let batch =
-            self.answer_of(&source.member, Box::pin(source.calls.read_log(request))).await?;
+        self.transfer.send_modify(|it| it.begin(positions.start));
+        let call = Box::pin(source.calls.read_log(request));
+        let answer = self.answer_of(&source.member, CALL_TIMEOUT, call).await;
+        let answer = answer.and_then(|reply| reply.map_err(anyhow::Error::from));
+
         let took = began.elapsed();
+        let pause = if answer.is_ok() { took } else { Duration::ZERO };
+        self.transfer.send_modify(|it| it.end(pause));
+        let batch = answer?.into_inner();
+
         if took > BATCH_TIME {
             source.batch_bytes = BATCH_BYTES_MIN.max(source.batch_bytes / 2);
         } else if took < BATCH_TIME / 2 {
@@ -141,17 +177,23 @@ impl Archive {
         is_leaving: bool,
     ) -> anyhow::Result<Option<(Connection, v1::ListLogResponse)>> {
         let request = v1::ListLogRequest { instance: encode(member.instance), is_leaving };
-        let Some(mut source) = self.connect(member).await? else { return Ok(None) };
+        let Some(mut source) = self.dial(member).await? else { return Ok(None) };
 
-        let list = timeout(ANSWER_TIMEOUT, Box::pin(source.calls.list_log(request))).await??;
+        let list = Box::pin(source.calls.list_log(request)).await?;
         Ok(Some((source, list.into_inner())))
+    }
+
+    async fn dial(&self, member: Member) -> anyhow::Result<Option<Connection>> {
+        let dialed = Box::pin(self.group.dial(&member.name)).await?;
+        Ok(dialed.map(|it| Connection { member, calls: it.calls, batch_bytes: BATCH_BYTES_MIN }))
     }
 
     /// Waits for an answer as long as the member may only be slow. The group removes one that has failed.
     async fn answer_of<T>(
         &self,
         member: &Member,
-        call: impl Future<Output = Result<Response<T>, Status>>,
+        limit: Duration,
+        call: impl Future<Output = T>,
     ) -> anyhow::Result<T> {
         let failed = async {
             loop {
@@ -165,7 +207,7 @@ impl Archive {
 
         tokio::select! {
             biased;
-            answer = timeout(CALL_TIMEOUT, call) => Ok(answer??.into_inner()),
+            answer = timeout(limit, call) => Ok(answer?),
             () = failed => bail!("it does not answer"),
         }
     }
@@ -173,4 +215,27 @@ impl Archive {
 
 fn encode(instance: InstanceId) -> Bytes {
     Bytes::copy_from_slice(&instance.0.to_be_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn transfer_counts_until_its_pause_ends_unless_it_is_repeated() {
+        let mut transfer = Transfer::default();
+        transfer.begin(7);
+        sleep(CALL_TIMEOUT / 2).await;
+        assert!(transfer.is_under_way());
+
+        transfer.end(BATCH_TIME);
+        assert!(transfer.is_under_way());
+        sleep(BATCH_TIME).await;
+        assert!(!transfer.is_under_way());
+
+        transfer.begin(7);
+        assert!(!transfer.is_under_way());
+        transfer.end(BATCH_TIME);
+        assert!(!transfer.is_under_way());
+    }
 }

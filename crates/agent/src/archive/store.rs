@@ -302,7 +302,7 @@ impl Store {
             time_ms: segment.time_ms,
         };
         let segments = self.segments.values().map(describe).collect();
-        v1::ListLogResponse { segments, floor: self.known_floor(), is_leaving: false }
+        v1::ListLogResponse { segments, floor: self.known_floor(), ..<_>::default() }
     }
 
     /// The floor is not saved, so after a start, a full store counts as having dropped all before its first segment.

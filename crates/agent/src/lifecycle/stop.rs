@@ -12,7 +12,7 @@ use roundelay_program::{
     output::{Output, counted, first_names},
 };
 use sd_notify::NotifyState;
-use std::{sync::Arc, time::Duration};
+use std::{mem::replace, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout_at},
@@ -99,8 +99,6 @@ impl<'a> Stop<'a> {
 
         // The successor needs the job records, too.
         let data = self.state.group.begin_hand_over();
-        // The departure of the drain lasts until the exit, so the agent still counts as leaving after this one.
-        let departure = self.is_for_good().then(|| self.state.calls.archive.begin_departure());
         drop(timeout_at(deadline, self.node.hand_over()).await);
 
         let waiting = "waiting for another agent to take the data of this one…";
@@ -112,10 +110,27 @@ impl<'a> Stop<'a> {
         }
         data.continue_until_exit();
 
-        // The members that had the older messages at the offer may be leaving, too.
-        if let Some(departure) = departure
-            && let Err(lack) = Box::pin(departure.finish(Some(deadline))).await
-        {
+        if self.is_for_good() {
+            self.hand_over_history().await;
+        }
+    }
+
+    /// Waits until a member that stays has the older ordered messages. Those that had them at the offer may be leaving, too.
+    async fn hand_over_history(&mut self) {
+        // The departure of the drain lasts until the exit, so the agent still counts as leaving after this one.
+        let archive = Arc::clone(&self.state.calls.archive);
+        let departure = archive.begin_departure();
+
+        // The transfer can take hours, so it does not count towards the limit of the stop.
+        let mut since = Instant::now();
+        let prolong = || {
+            self.ensure_limit().extend(replace(&mut since, Instant::now()).elapsed());
+            let time_left = self.ensure_limit().time_left();
+            self.allow(time_left);
+        };
+
+        let taken = Box::pin(departure.finish(prolong)).await;
+        if let Err(lack) = taken {
             self.report_loss(&format!(
                 "{lack}. Keep the data directory, and start this agent again. If it then observes, make it a member with `roundelay resize`"
             ))

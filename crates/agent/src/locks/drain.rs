@@ -292,7 +292,7 @@ impl Drain {
         tokio::select! {
             biased;
             () = self.shutdown.requested() => {}
-            taken = Box::pin(departure.finish(None)) => taken.map_err(|lack| self.refusal(&lack))?,
+            taken = Box::pin(departure.finish(|| ())) => taken.map_err(|lack| self.refusal(&lack))?,
         }
 
         let limit = StopLimit::start();

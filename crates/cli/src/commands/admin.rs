@@ -12,22 +12,28 @@ use crate::{
 };
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
-use roundelay::LockName;
+use roundelay::{LockName, backoff::Backoff};
 use roundelay_client::{
     api::{Failure, v1},
     connection::Agent,
     link::{Patience, RESTART_MAX},
     waits::Awaited,
 };
-use roundelay_program::output::{Output, Report};
+use roundelay_program::output::{Output, Report, counted};
 use rustix::process::Signal;
 use std::{
     collections::BTreeSet,
+    convert::Infallible,
     io::{self, IsTerminal as _},
+    mem::replace,
     process::ExitCode,
+    time::Duration,
 };
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
+
+/// The pauses between the reports of a `leave` that waits.
+const REPORTS: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(10));
 
 pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
     show(&display, Scope::Status, async |agent| {
@@ -92,9 +98,9 @@ pub(super) async fn leave(
 
         if let Some(limit) = drain {
             let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64, keeps_vote: keep_vote };
-            long_call(agent, follow_drain(agent, request, output)).await??;
+            await_leave(agent, output, follow_drain(agent, request, output)).await??;
         } else {
-            let left = response(agent, long_call(agent, calls.leave(v1::LeaveRequest {})).await?)?;
+            let left = response(agent, await_leave(agent, output, calls.leave(v1::LeaveRequest {})).await?)?;
             for lock in left.unsupervised {
                 let text = format!("warning: the agent cannot stop the command of the lock {lock}; end it before the lock expires");
                 output.stderr_line(text).await;
@@ -137,6 +143,38 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
         Ok(())
     })
     .await
+}
+
+/// Waits for a call that makes the agent leave. Meanwhile it reports the ordered messages that the other members still lack.
+async fn await_leave<T>(
+    agent: &Agent,
+    output: &Output,
+    call: impl Future<Output = T>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        biased;
+        answer = Box::pin(long_call(agent, call)) => Ok(answer?),
+        never = Box::pin(report_untaken(agent, output)) => match never {},
+    }
+}
+
+async fn report_untaken(agent: &Agent, output: &Output) -> Infallible {
+    let mut calls = agent.calls.clone();
+    let mut backoff = REPORTS;
+    let mut reported = 0;
+
+    loop {
+        backoff.wait().await;
+
+        // If the connection has failed, the call to leave reports that.
+        let Ok(status) = calls.status(v1::StatusRequest { local: true }).await else { continue };
+        let untaken = status.into_inner().history.map_or(0, |history| history.untaken);
+
+        if replace(&mut reported, untaken) != untaken && untaken > 0 {
+            let messages = counted(untaken as usize, "older ordered message");
+            output.stderr_line(format!("waiting for another member to fetch {messages}")).await;
+        }
+    }
 }
 
 /// Makes the agent drain, and prints its progress until it has left.

@@ -116,7 +116,7 @@ impl HistoryLine {
 }
 
 impl From<v1::History> for HistoryLine {
-    fn from(v1::History { oldest, bytes, lacks_room }: v1::History) -> Self {
+    fn from(v1::History { oldest, bytes, lacks_room, .. }: v1::History) -> Self {
         Self { oldest_position: oldest, bytes, lacks_room }
     }
 }
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn history_has_its_oldest_position_and_size() {
-        let history = Some(v1::History { oldest: 7, bytes: 300 << 20, lacks_room: false });
+        let history = Some(v1::History { oldest: 7, bytes: 300 << 20, ..<_>::default() });
         let status = v1::StatusResponse { view: 4, quorum: true, history, ..<_>::default() };
         assert!(describe(status.clone()).ends_with("history: from position 7, 300 MiB on disk"));
 

@@ -7,6 +7,7 @@ mod content;
 mod failures;
 mod gaps;
 mod handlers;
+mod history;
 mod large;
 mod members;
 mod repetitions;
