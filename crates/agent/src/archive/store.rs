@@ -15,6 +15,7 @@ use std::{
     mem::{replace, take},
     ops::Range,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// The default limit, unless the file system is smaller than twice this.
@@ -30,6 +31,10 @@ const SPARE_BYTES_MIN: u64 = 80 << 20;
 const SPARE_BYTES_MAX: u64 = 256 << 20;
 /// One write has less than this size.
 const WRITE_BYTES_MAX: u64 = 32 << 20;
+/// The time between two checks of the free space without a write, because other programs use the disk, too.
+const SPACE_INTERVAL: Duration = Duration::from_mins(1);
+/// The same while the disk lacks room.
+const LOW_SPACE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// This empty file says that no member had a message for any hole.
 const COMPLETE: &str = "complete";
@@ -68,6 +73,21 @@ pub(super) struct Summary {
     /// Whether no member had a message for any hole from `floor` on.
     pub(super) is_complete: bool,
     pub(super) floor: u64,
+    /// The oldest segment exceeds the limit of age after this time, in milliseconds since 1970.
+    expiry_ms: Option<u64>,
+}
+
+impl Summary {
+    /// Whether [`Store::trim`] may have work, although nothing was written for this time.
+    pub(super) fn needs_check(&self, idle: Duration, is_disk_full: bool, now_ms: u64) -> bool {
+        let is_expired = self.expiry_ms.is_some_and(|expiry_ms| now_ms > expiry_ms);
+        let may_have_other_room = if self.lacks_room {
+            idle >= LOW_SPACE_INTERVAL
+        } else {
+            !self.held.is_empty() && (is_disk_full || idle >= SPACE_INTERVAL)
+        };
+        is_expired || may_have_other_room
+    }
 }
 
 impl Store {
@@ -313,6 +333,8 @@ impl Store {
     }
 
     pub(super) fn summary(&self) -> Summary {
+        let oldest = self.segments.values().next();
+
         Summary {
             held: self.held(),
             bytes: self.bytes_from(0),
@@ -323,6 +345,7 @@ impl Store {
                 Some(first) if self.retention.age.is_some() => *first,
                 _ => self.known_floor(),
             },
+            expiry_ms: oldest.map(|segment| segment.time_ms.saturating_add(self.age_ms())),
         }
     }
 

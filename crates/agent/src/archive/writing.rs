@@ -6,7 +6,10 @@
 use super::{Archive, blocks, members::Connection, store::Store};
 use crate::message_log::{Cursor, Portion};
 use prost::Message as _;
-use roundelay::host::{clock::wall_ms, disk};
+use roundelay::{
+    core::fitness::Cause,
+    host::{clock::wall_ms, disk},
+};
 use roundelay_client::api::v1;
 use std::{future::pending, io, sync::atomic::Ordering, time::Duration};
 use tokio::{
@@ -14,10 +17,8 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-/// The time between two writes, unless many messages arrive. The limits are checked as often.
+/// A message waits this long for further ones to share its write, unless many arrive.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The time between two checks of the limits while the agent does not write.
-const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// New messages wait at most this long for one write.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// A write ends with the block that reaches this size.
@@ -70,7 +71,7 @@ impl Archive {
             if has_work && !self.is_writing.load(Ordering::Relaxed) {
                 drop(self.with_store(trim).await);
             }
-            sleep(IDLE_INTERVAL).await;
+            self.await_check().await;
         }
     }
 
@@ -128,11 +129,13 @@ impl Archive {
 
         while self.has_generation_of_log() {
             let burst = self.log.next_burst();
+            let generation = self.generation.load(Ordering::Relaxed);
+            let next = Cursor { generation, position: self.log.last() + 1 };
 
             match self.write_pending().await {
                 Ok(()) => {
                     has_warned = false;
-                    drop(timeout(INTERVAL, burst).await);
+                    self.await_work(next, burst).await;
                 }
                 Err(error) => {
                     if !has_warned {
@@ -141,6 +144,33 @@ impl Archive {
                     has_warned = true;
                     sleep(INTERVAL).await;
                 }
+            }
+        }
+    }
+
+    /// Waits until the messages from `next` on are worth a write, the positions start again, or the limits need a check.
+    async fn await_work(&self, next: Cursor, burst: impl Future<Output = ()>) {
+        tokio::select! {
+            biased;
+            _ = self.read_memory(next, Portion::One) => {}
+            () = self.await_check() => return,
+        }
+
+        // The store has had all messages until now, so the idle time does not count as a hang.
+        self.advanced.send_replace(Instant::now());
+        drop(timeout(INTERVAL, burst).await);
+    }
+
+    /// Waits until the limits need a check. It sets no timer, because the reports of the node wake the agent anyway.
+    async fn await_check(&self) {
+        let began = Instant::now();
+        let mut reports = self.group.changes();
+
+        while reports.changed().await.is_ok() {
+            let unfitness = self.node.unfitness();
+            let is_full = unfitness.is_some_and(|it| it.cause == Cause::FullDisk && !it.is_past);
+            if self.summary.borrow().needs_check(began.elapsed(), is_full, wall_ms()) {
+                return;
             }
         }
     }

@@ -1,7 +1,6 @@
 use super::*;
 use crate::archive::fetching::next_part;
 use roundelay_client::api::v1::delivery::Kind;
-use std::time::Duration;
 use tempfile::TempDir;
 
 const ROOMY: Space = Space { total: 100 << 30, free: 50 << 30 };
@@ -155,6 +154,24 @@ fn messages_expire_although_no_new_ones_arrive() {
         assert_eq!(store.trim(ROOMY, now_ms).unwrap(), Some(5));
         assert_eq!(readable(&mut store), left);
     }
+}
+
+#[test]
+fn idle_store_needs_a_check_only_for_age_and_space() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir, Retention { bytes: None, age: Some(Duration::from_secs(160)) });
+    assert!(!store.summary().needs_check(Duration::MAX, true, u64::MAX));
+
+    write(&mut store, 1..3, 0);
+    let summary = store.summary();
+    assert!(!summary.needs_check(LOW_SPACE_INTERVAL, false, 160_000));
+    assert!(summary.needs_check(Duration::ZERO, false, 160_001));
+    assert!(summary.needs_check(Duration::ZERO, true, 0));
+    assert!(summary.needs_check(SPACE_INTERVAL, false, 0));
+
+    store.trim(Space { free: 0, ..ROOMY }, 0).unwrap();
+    assert!(!store.summary().needs_check(Duration::ZERO, true, 0));
+    assert!(store.summary().needs_check(LOW_SPACE_INTERVAL, false, 0));
 }
 
 #[test]
