@@ -8,7 +8,7 @@ use crate::{
 use futures_util::stream;
 use roundelay::host::simulated::Limits;
 use roundelay_client::{
-    Event,
+    Error, ErrorKind, Event,
     api::v1::{self, delivery::Kind},
 };
 use std::{fs, ops::RangeInclusive, path::PathBuf};
@@ -93,6 +93,21 @@ impl Fleet {
     fn gaps_up_to(&mut self, at: usize, last: u64) -> Vec<RangeInclusive<u64>> {
         let reader = self.replay(at, last);
         self.join(reader)
+    }
+
+    /// Reads as `deliveries --once` does, which has to fail before any message or gap.
+    fn first_error_of_single_pass(&mut self, at: usize) -> Error {
+        self.call(at, async |client| {
+            let mut stream = client.deliveries().once().await.unwrap();
+            loop {
+                match stream.next().await {
+                    Ok(event) => {
+                        assert!(!matches!(event, None | Some(Event::Message(_) | Event::Gap(_))));
+                    }
+                    Err(error) => return error,
+                }
+            }
+        })
     }
 
     fn history(&mut self, at: usize) -> v1::History {
@@ -265,6 +280,32 @@ fn damaged_segment_is_fetched_again() {
 }
 
 #[test]
+fn unreadable_segment_is_no_gap() {
+    for machines in [1, 2] {
+        on_fleet(durable(machines), |fleet| {
+            fleet.send_numbered(0, 1..=LONG);
+
+            // The error of a directory is no sign of damage.
+            let path = fleet.segments(0).remove(0);
+            fs::remove_file(&path).unwrap();
+            fs::create_dir(&path).unwrap();
+
+            if machines == 2 {
+                assert_eq!(fleet.gaps_up_to(0, LONG), []);
+                return;
+            }
+
+            let error = fleet.run(0, async {
+                let request = v1::DeliveriesRequest { from: 1, blocks: true };
+                let order = calls().await.unwrap().deliveries(request).await;
+                order.unwrap().into_inner().message().await.unwrap_err()
+            });
+            assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
+        });
+    }
+}
+
+#[test]
 fn damaged_only_copy_is_a_gap() {
     on_fleet(durable(1), |fleet| {
         // The segments are small then.
@@ -310,6 +351,20 @@ fn reader_waits_for_the_member_that_has_the_messages() {
             assert_eq!(fleet.join(reader), []);
         });
     }
+}
+
+#[test]
+fn single_pass_fails_while_the_member_with_the_messages_is_away() {
+    on_fleet(durable(1), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        let small = fleet.add_member(&["--history-size=0"]);
+        fleet.wait(secs(5));
+
+        fleet.freeze(0);
+        let error = fleet.first_error_of_single_pass(small);
+        assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
+        assert!(error.to_string().contains("lacks the messages at positions 1 to 260"), "{error}");
+    });
 }
 
 #[test]
@@ -403,6 +458,41 @@ fn leave_fails_while_no_successor_can_fetch() {
         fleet.heal();
         fleet.retire(0);
         assert_eq!(fleet.gaps_up_to(new, LONG), []);
+    });
+}
+
+#[test]
+fn leave_names_a_member_that_accepts_no_calls() {
+    on_fleet(durable(1), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        fleet.add_member(&[]);
+        fleet.wait(secs(5));
+
+        fleet.bar_calls(0);
+        let leaving = fleet.leave(0);
+        let error = fleet.join(leaving).unwrap_err().to_string();
+        assert!(error.contains("1 to 260") && error.contains("accepts no calls"), "{error}");
+    });
+}
+
+#[test]
+fn former_member_does_not_leave_with_the_only_copy() {
+    on_fleet(durable(4), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        fleet.resize(0, 3);
+        fleet.wait(secs(10));
+        let (members, observers): (Vec<usize>, Vec<usize>) =
+            (0..4).partition(|at| fleet.judge.is_member(fleet.name(*at)));
+
+        // The members find the damage when they read.
+        for &member in &members {
+            fleet.damage_oldest_segment(member);
+        }
+        assert!(!fleet.gaps_up_to(members[0], LONG).is_empty());
+
+        let leaving = fleet.leave(observers[0]);
+        let error = fleet.join(leaving).unwrap_err().to_string();
+        assert!(error.contains("only a member can pass them on"), "{error}");
     });
 }
 

@@ -401,3 +401,26 @@ fn cut_off(positions: &Range<u64>) -> Status {
     error.metadata_mut().insert(CUT_OFF, MetadataValue::from_static("true"));
     error
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_client::api::v1::delivery::Kind;
+
+    fn batch(kind: Kind) -> Vec<v1::Delivery> {
+        vec![v1::Delivery { kind: Some(kind), ..<_>::default() }]
+    }
+
+    fn loss(after: u64, to: u64) -> Vec<v1::Delivery> {
+        batch(Kind::Loss(v1::Loss { after, to }))
+    }
+
+    #[test]
+    fn loss_hides_no_stored_message() {
+        let message = batch(Kind::Message(v1::Message { position: 8, ..<_>::default() }));
+
+        assert_eq!(instead_of_loss(blocks::gap(5..8), loss(4, 20)), loss(4, 7));
+        assert_eq!(instead_of_loss(message.clone(), loss(4, 20)), message);
+        assert_eq!(instead_of_loss(loss(8, 20), loss(4, 20)), loss(4, 20));
+    }
+}

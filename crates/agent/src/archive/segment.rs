@@ -155,6 +155,11 @@ impl Segment {
         bytes_max: usize,
     ) -> Result<Vec<v1::Delivery>, Unreadable> {
         let read = self.read_records(positions, bytes_max);
+        self.excuse_first_failure(read)
+    }
+
+    /// Takes an error of the device for damage only if the previous read has had one, too.
+    fn excuse_first_failure<T>(&mut self, read: Result<T, Unreadable>) -> Result<T, Unreadable> {
         let has_failed = matches!(&read, Err(Unreadable::Damaged(_, it)) if is_device_error(it));
         let is_first_failure = !replace(&mut self.has_failed, has_failed) && has_failed;
 
@@ -343,4 +348,20 @@ fn checksum(header: &[u8], body: &[u8]) -> u32 {
     checksum.update(header);
     checksum.update(body);
     checksum.finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_repeated_error_of_the_device_is_damage() {
+        let mut segment = Segment::empty(PathBuf::new(), 1);
+        let failure = || Err::<(), _>(Unreadable::at(1, Errno::IO.into()));
+
+        assert!(matches!(segment.excuse_first_failure(failure()), Err(Unreadable::ForNow(_))));
+        assert!(segment.excuse_first_failure(Ok(())).is_ok());
+        assert!(matches!(segment.excuse_first_failure(failure()), Err(Unreadable::ForNow(_))));
+        assert!(matches!(segment.excuse_first_failure(failure()), Err(Unreadable::Damaged(1, _))));
+    }
 }

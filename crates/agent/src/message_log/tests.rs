@@ -173,3 +173,32 @@ async fn second_copy_is_hidden_from_readers() {
     assert_eq!(second, Kind::Missed(v1::Missed { from: 2, to: 2, repeats: 1 }));
     assert_eq!(log.find(id), Some((1, Some(vec![0; 3].into()))));
 }
+
+/// The archive may have messages at the positions of a loss.
+#[tokio::test]
+async fn loss_comes_alone_and_ends_the_newest_run() {
+    let log = MessageLog::default();
+    for kind in [relayed(1), Kind::Loss(v1::Loss { after: 1, to: 5 }), relayed(6)] {
+        log.add_relayed(kind);
+    }
+
+    for (position, end) in [(1, 2), (2, 6), (6, 7)] {
+        let read = log.read_batch(log.cursor(position), Portion::Blocks, |_| "a".into()).await;
+        assert_eq!(read.unwrap().1.position, end);
+    }
+    assert_eq!(log.newest_run().0, 6..7);
+}
+
+#[test]
+fn only_entries_from_the_position_on_fill_half_of_the_log() {
+    let log = MessageLog::default();
+    let payload = Bytes::from(vec![0; 1 << 20]);
+    for position in 1..=40 {
+        let Delivered::Message(plain) = message(position) else { unreachable!() };
+        let large = Delivered::Message(Delivery { payload: payload.clone(), ..plain });
+        log.add_all([(large, None, None)]);
+    }
+
+    assert!(log.is_half_full_from(9));
+    assert!(!log.is_half_full_from(10));
+}

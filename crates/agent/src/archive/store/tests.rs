@@ -255,3 +255,38 @@ fn damaged_and_foreign_files_stay() {
     assert!(foreign.exists());
     assert!(damaged.iter().all(|path| path.with_extension(file::DAMAGED).exists()));
 }
+
+#[test]
+fn last_position_is_known_before_the_group() {
+    let dir = TempDir::new().unwrap();
+    let last = || Store::new(dir.path(), limited()).last_on_disk().unwrap();
+    assert_eq!(last(), 0);
+
+    let mut store = open(&dir, limited());
+    write(&mut store, 30..50, 0);
+    write(&mut store, 3..5, 0);
+    assert!(store.begin_search());
+    store.end_search();
+    assert_eq!(last(), 49);
+}
+
+#[test]
+fn store_is_new_only_until_its_first_view() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir, limited());
+    assert!(store.summary().is_new);
+
+    store.confirm(1).unwrap();
+    assert!(!store.summary().is_new && !open(&dir, limited()).summary().is_new);
+}
+
+#[test]
+fn only_a_full_store_has_a_floor_after_a_restart() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir, limited());
+    write(&mut store, 30..50, 0);
+    assert_eq!(open(&dir, limited()).list().floor, 1);
+
+    let full = open(&dir, Retention { bytes: Some(store.summary().bytes), age: None });
+    assert_eq!((full.list().floor, full.summary().floor), (30, 30));
+}

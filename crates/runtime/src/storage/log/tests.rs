@@ -366,3 +366,18 @@ fn refused_batch_is_not_confirmed_until_it_is_repeated() {
     assert!(!log.lacks_room());
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
 }
+
+#[test]
+fn new_log_removes_only_the_segments_of_the_archive() {
+    let dir = Dir::new();
+    let archive = dir.0.path().join(crate::file::ARCHIVE);
+    let [segment, foreign] = ["0000000000000007-1.open", "notes.txt"].map(|it| archive.join(it));
+
+    fs::create_dir(&archive).unwrap();
+    for file in [&segment, &foreign] {
+        fs::write(file, "text").unwrap();
+    }
+
+    Log::open(dir.0.path(), false).unwrap();
+    assert!(!segment.exists() && foreign.exists());
+}
