@@ -39,6 +39,8 @@ pub(super) struct Segment {
     pub(super) opened_ms: Option<u64>,
     /// The known places of records, in their order. The first record is one of them.
     landmarks: Vec<Place>,
+    /// The place at which the last read has ended. The next one usually begins there.
+    resume: Place,
     /// Whether the last read has ended with an error of the device.
     has_failed: bool,
 }
@@ -179,7 +181,11 @@ impl Segment {
     ) -> Result<Vec<v1::Delivery>, Unreadable> {
         let wanted = positions.start..positions.end.min(self.positions.end);
         let index = self.landmarks.partition_point(|it| it.position <= wanted.start) - 1;
-        let mut records = Records::open(&self.path, self.landmarks[index])
+        let landmark = self.landmarks[index];
+        let resumes = (landmark.position..=wanted.start).contains(&self.resume.position);
+        let start = if resumes { self.resume } else { landmark };
+
+        let mut records = Records::open(&self.path, start)
             .map_err(|error| Unreadable::at(self.positions.start, error))?;
 
         let mut found = Vec::new();
@@ -196,6 +202,8 @@ impl Segment {
                 found.extend(blocks::clip_all(batch.blocks, wanted.clone()));
             }
         }
+
+        self.resume = records.next;
         Ok(found)
     }
 
@@ -207,6 +215,7 @@ impl Segment {
             time_ms: 0,
             opened_ms: None,
             landmarks: vec![Place { position, offset: 0 }],
+            resume: Place { position, offset: 0 },
             has_failed: false,
         }
     }
@@ -295,8 +304,9 @@ impl Records {
         let mut file = File::open(path)?;
         file.seek(SeekFrom::Start(next.offset))?;
 
+        // The buffer is only for small records. Most of a full one bypasses it, which saves a copy.
         let bytes = file.metadata()?.len();
-        Ok(Self { file: BufReader::with_capacity(RECORD_BYTES, file), next, bytes })
+        Ok(Self { file: BufReader::new(file), next, bytes })
     }
 
     fn read(&mut self) -> io::Result<Record> {

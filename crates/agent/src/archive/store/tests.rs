@@ -79,6 +79,20 @@ fn start_reads_only_the_open_segment() {
 }
 
 #[test]
+fn read_continues_without_the_earlier_records() {
+    let dir = TempDir::new().unwrap();
+    let mut store = open(&dir, limited());
+    write(&mut store, 1..5, 0);
+    assert_eq!(store.read(1..3, 1 << 20).unwrap(), [message(1), message(2)]);
+
+    let path = paths(&store).remove(0);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[100] ^= 1;
+    fs::write(path, bytes).unwrap();
+    assert_eq!(store.read(3..5, 1 << 20).unwrap(), [message(3), message(4)]);
+}
+
+#[test]
 fn any_torn_end_is_written_again() {
     let dir = TempDir::new().unwrap();
     let mut store = open(&dir, limited());
