@@ -89,6 +89,26 @@ fn upgrade_of_all_agents_keeps_their_data() {
     group.stop();
 }
 
+/// The samples of the releases have only short logs, which begin at the first position.
+#[test]
+fn upgrade_keeps_the_end_of_a_long_log() {
+    let Some(mut group) = released_group(1) else { return };
+    let lines = |first: u32| (first..=25_000).map(|it| it.to_string() + "\n").collect::<String>();
+    let read = "deliveries --from 15001 --count 10000 --raw";
+
+    group.join(0, FLAGS);
+    group.spawn(0, "send").pipe(&lines(1)).ok();
+    group.program = PROGRAM.into();
+
+    // The second start has these messages only in its history.
+    for _ in 0..2 {
+        group.stop();
+        group.join(0, FLAGS);
+        assert_eq!(group.ok(0, read).trim_end(), lines(15_001).replace('\n', ""));
+        group.spawn(0, "send").pipe(&lines(15_001)).ok();
+    }
+}
+
 #[test]
 fn half_upgraded_group_waits_and_names_both_versions() {
     let Some(mut group) = released_group(3) else { return };

@@ -169,5 +169,10 @@ fn force_keeps_the_marked_messages() {
 
         assert!(trio.send(0, "new") > sample.last());
         assert_delivered(&sample, &trio.group, 0);
+
+        trio.stop();
+        trio.start(&[0]);
+        trio.group.wait_view();
+        assert_delivered(&sample, &trio.group, 0);
     }
 }

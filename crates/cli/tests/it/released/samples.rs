@@ -18,6 +18,9 @@ use std::{
     thread,
 };
 
+/// The number of ordered messages that an agent has without its history.
+const MEMORY: usize = 10_000;
+
 /// The description of a sample, from the TOML file beside it.
 #[derive(Debug, Deserialize)]
 pub(super) struct Sample {
@@ -56,11 +59,30 @@ impl Sample {
 
         let (last, position) = (self.texts.len() as u64, trio.send(0, "new"));
         assert!(position > last, "a new message has position {position} after {last}");
+        self.assert_delivers(trio, position);
+    }
 
-        let is_durable = self.flags.iter().any(|flag| flag == "--durable");
-        let durable = if is_durable { &self.texts[..] } else { &[] };
+    /// Checks that the durable messages outlast a second start. Agents get so many new ones that only their history has them.
+    fn assert_restarts(&self, trio: &mut Trio) {
+        if trio.kind == Kind::Agent {
+            trio.group.spawn(0, "send").pipe(&"later\n".repeat(MEMORY)).ok();
+        }
+
+        trio.group.kill(&[0, 1, 2]);
+        trio.start(&[0, 1, 2]);
+        trio.group.wait_view();
+        self.assert_delivers(trio, self.texts.len() as u64);
+    }
+
+    fn is_durable(&self) -> bool {
+        self.flags.iter().any(|flag| flag == "--durable")
+    }
+
+    /// Waits for a position at each node, and checks the durable messages of the sample.
+    fn assert_delivers(&self, trio: &mut Trio, last: u64) {
+        let durable = if self.is_durable() { &self.texts[..] } else { &[] };
         for (member, name) in NAMES.iter().enumerate() {
-            let texts = trio.texts(member, position);
+            let texts = trio.texts(member, last);
             for (position, text) in (1..).zip(durable) {
                 assert_eq!(texts.get(&position), Some(text), "at {position} of {name}");
             }
@@ -134,6 +156,9 @@ fn check_groups(samples: Vec<(PathBuf, Sample, Dir)>) {
         let mut trio = sample.trio(dir);
         trio.start(&[0, 1, 2]);
         sample.assert_continues(&mut trio);
+        if sample.is_durable() {
+            sample.assert_restarts(&mut trio);
+        }
         trio.stop();
     }
 }
