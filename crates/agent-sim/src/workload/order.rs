@@ -3,7 +3,7 @@
 use super::user::{Answer, User, index_of};
 use crate::{
     fleet::{Setup, calls},
-    judge::{Excuse, Fact, Impairment, Judge},
+    judge::{Entry, Excuse, Fact, Impairment, Judge},
     millis, secs, trace,
 };
 use futures_util::stream;
@@ -147,6 +147,7 @@ impl Order {
             .filter_map(|it| it.position)
             .max();
 
+        let had_history = self.has_whole_history();
         let read = match timeout(AUDIT_MAX, self.read(user, last.unwrap_or(0))).await {
             Ok(Ok(read)) => read,
             failed => {
@@ -154,7 +155,8 @@ impl Order {
             }
         };
 
-        let displaced = self.last_displaced();
+        let has_history = had_history && self.has_whole_history();
+        let displaced = self.last_displaced().filter(|_| !has_history);
         for (index, message) in self.messages.borrow_mut().iter_mut().enumerate() {
             let is_displaced = displaced.is_some() && message.position <= displaced;
             if is_owed(message) && !read.contains(&index) && !is_displaced {
@@ -290,6 +292,21 @@ impl Order {
         let recent = messages.iter().rev().take_while(|it| trace::now() < it.sent + AUDIT_MAX);
         let under_way = recent.filter(|it| it.position.is_none() || it.is_repeated);
         (last + under_way.count() as u64).checked_sub(stored)
+    }
+
+    /// Whether readers can reach each history that a machine has written, so that no message is displaced for good.
+    ///
+    /// A full disk drops its history. A former member may have the only copy of a part, and serves it only after its return.
+    fn has_whole_history(&self) -> bool {
+        let hides_history = |entry: &Entry| match entry.fact {
+            Fact::LostData | Fact::Impaired(Impairment::FullDisk) => true,
+            Fact::Removed => !self.judge.is_member(&entry.machine),
+            _ => false,
+        };
+
+        // Agents without a key cannot read at each other.
+        let is_shared = self.setup.is_durable() && self.setup.has_key;
+        is_shared && !self.judge.since(Duration::ZERO).iter().any(hides_history)
     }
 
     fn excuse_repetition(&self, message: &Message) -> Option<Excuse> {

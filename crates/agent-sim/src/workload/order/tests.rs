@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     dice::Dice,
-    fleet::{Fleet, Storage},
+    fleet::{Fleet, Storage, TINY_STORES},
 };
 
 /// Returns the checks with two messages that are under way.
@@ -98,6 +98,35 @@ fn audit_fails_without_a_confirmed_message() {
         order.audit(&User::connect("n0".into(), setup, Dice::new(0)).await).await;
     });
     fleet.judge.expect_violation("the confirmed message 0 at None is gone");
+}
+
+#[test]
+fn audit_of_a_durable_group_fails_without_an_old_message() {
+    let setup = Setup { storage: Storage::Durable, limits: TINY_STORES, ..Setup::of(1) };
+    let mut fleet = Fleet::new(setup, Dice::new(0));
+    fleet.start_all(&[0]);
+
+    let order = Order::new(Rc::clone(&fleet.judge), setup);
+    order.note_answer(order.begin(false), Answer::Confirmed(trace::now()));
+    order.check_position(order.begin(false), 500);
+    fleet.run(0, async move {
+        order.audit(&User::connect("n0".into(), setup, Dice::new(0)).await).await;
+    });
+    fleet.judge.expect_violation("the confirmed message 0 at None is gone");
+}
+
+#[test]
+fn history_is_whole_while_all_its_disks_are_at_members() {
+    assert!(!order(Storage::DataDir).has_whole_history());
+
+    let order = order(Storage::Durable);
+    order.judge.view(2, &["n0", "n1"]);
+    assert!(!order.has_whole_history());
+    order.judge.view(3, &["n0", "n1", "n2"]);
+    assert!(order.has_whole_history());
+
+    order.judge.lose_disk("n2");
+    assert!(!order.has_whole_history());
 }
 
 #[test]
