@@ -296,11 +296,17 @@ impl Stack {
         self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
     }
 
-    /// Like [`Gossip::kept_end`], but a node that is its whole network waits for nobody.
-    pub fn kept_end(&self, origin: gossip::Origin, first: u64) -> u64 {
+    /// Returns the first own rumor that no neighbour has confirmed. A node that is its whole network waits for nobody.
+    pub fn kept_end(&self) -> u64 {
+        let span = self.gossip().map(Gossip::unconfirmed_span).unwrap_or_default();
+        if span.is_empty() || self.is_whole_network() { span.end } else { span.start }
+    }
+
+    /// Like [`Gossip::receipt_end`], but a node that is its whole network waits for nobody.
+    pub fn receipt_end(&self, origin: gossip::Origin, first: u64) -> u64 {
         match self.gossip() {
             Some(gossip) if self.is_whole_network() => gossip.known_end(origin).max(first),
-            Some(gossip) => gossip.kept_end(origin, first),
+            Some(gossip) => gossip.receipt_end(origin, first),
             None => first,
         }
     }

@@ -119,13 +119,13 @@ impl Node {
         self.inspect(|core| core.gossip().map(Gossip::unconfirmed_span)).await
     }
 
-    /// Returns the number of the first own rumor that still needs a receipt, or of the next one.
+    /// Returns the number of the first own rumor that no neighbor has confirmed, or of the next one.
     #[doc(hidden)]
     pub fn kept_end(&self) -> u64 {
         *self.shared().kept_end.borrow()
     }
 
-    /// Waits until neighbors have this own rumor and all earlier ones. That takes one round trip if it was published
+    /// Waits until neighbors have confirmed this own rumor and all earlier ones. That takes one round trip if it was published
     /// [with a receipt](Publisher::with_receipt). A node that is its whole network waits for nobody.
     #[doc(hidden)]
     pub async fn wait_kept(&self, sequence: u64) -> Result<(), PublishError> {
@@ -139,8 +139,15 @@ impl Node {
         }
     }
 
-    /// Like [`Node::wait_kept`] for delivered rumors of any origin, and requests the receipts itself. Returns the number
-    /// after the following rumors that a neighbor has, too.
+    /// Returns whether the confirmed own rumors from this one on all have a receipt. A neighbor may lack the others, or
+    /// some of their chunks, so they need [`Node::request_keeper`].
+    #[doc(hidden)]
+    pub fn has_receipts_from(&self, sequence: u64) -> bool {
+        self.shared().receipts_from.load(Ordering::Acquire) <= sequence
+    }
+
+    /// Requests receipts for delivered rumors of any origin, until one neighbor has them whole. Returns the number after
+    /// the following rumors that it has, too.
     #[doc(hidden)]
     pub async fn request_keeper(
         &self,

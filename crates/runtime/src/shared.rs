@@ -49,8 +49,10 @@ pub(crate) struct Shared {
     pub(crate) fifo_rumors: Subscribers<RumorItem>,
     /// Whether there may be FIFO subscribers. Reading this is cheaper than asking their list.
     pub(crate) wants_fifo: AtomicBool,
-    /// The own rumors below this number need no further receipt.
+    /// Neighbors have confirmed the own rumors below this number.
     pub(crate) kept_end: watch::Sender<u64>,
+    /// From this number on, they have done so with receipts.
+    pub(crate) receipts_from: AtomicU64,
     /// The number of the last change of a value.
     pub(crate) values_end: watch::Sender<u64>,
     /// The ticket of the last finished exchange of values.
@@ -135,6 +137,7 @@ impl Shared {
             fifo_rumors: Subscribers::new(),
             wants_fifo: AtomicBool::new(false),
             kept_end: watch::Sender::new(0),
+            receipts_from: AtomicU64::new(0),
             values_end: watch::Sender::new(0),
             exchanged: watch::Sender::new(0),
             current: watch::Sender::new(0),

@@ -46,7 +46,7 @@ impl Messages {
         confirmation: Confirmation,
         queued: impl Future<Output = Result<T, PublishError>>,
     ) -> Result<T, Status> {
-        let queued = self.unless_cut_off(confirmation, queued).await;
+        let queued = self.unless_cut_off(confirmation, u64::MAX, queued).await;
         queued.ok_or_else(|| refused(Code::ResourceExhausted, NO_ROOM))?.map_err(publish_error)
     }
 
@@ -56,17 +56,28 @@ impl Messages {
         confirmation: Confirmation,
         published: impl Future<Output = Vec<Result<u64, PublishError>>>,
     ) -> Result<Vec<Result<u64, PublishError>>, Status> {
+        let awaited = |results: &[Result<u64, PublishError>]| {
+            let first = results.iter().find_map(|result| result.ok())?;
+            let last = results.iter().rev().find_map(|result| result.ok())?;
+            (confirmation != Confirmation::None).then_some(first..last + 1)
+        };
         let confirmed = async {
             let results = published.await;
-            let last = results.iter().rev().find_map(|result| result.ok());
-            if let Some(last) = last.filter(|_| confirmation != Confirmation::None) {
-                self.node.wait_kept(last).await?;
+            if let Some(sequences) = awaited(&results) {
+                self.node.wait_kept(sequences.end - 1).await?;
             }
-            Ok(results)
+            Ok::<_, PublishError>(results)
         };
 
-        let confirmed = self.unless_cut_off(confirmation, confirmed).await;
-        confirmed.ok_or_else(unconfirmed)?.map_err(publish_error)
+        let confirmed = self.unless_cut_off(confirmation, u64::MAX, confirmed).await;
+        let results = confirmed.ok_or_else(unconfirmed)?.map_err(publish_error)?;
+
+        if let Some(doubted) = awaited(&results).filter(|it| !self.node.has_receipts_from(it.start))
+        {
+            let own = self.node.instance().await.ok_or_else(stopped)?;
+            Box::pin(self.confirm_stored(confirmation, own, doubted)).await?;
+        }
+        Ok(results)
     }
 
     /// Waits until another agent has a stored message of any agent. Returns the number after the following ones that
@@ -77,8 +88,13 @@ impl Messages {
         origin: InstanceId,
         sequences: Range<u64>,
     ) -> Result<u64, Status> {
-        let kept = self.unless_cut_off(confirmation, self.node.request_keeper(origin, sequences));
-        kept.await.ok_or_else(unconfirmed)?.map_err(publish_error)
+        // A message that the neighbors have given up never gets a receipt, although all later ones do.
+        let is_own = self.node.instance().await == Some(origin);
+        let own_end = if is_own { sequences.end } else { 0 };
+
+        let kept = self.node.request_keeper(origin, sequences);
+        let kept = self.unless_cut_off(confirmation, own_end, kept).await;
+        kept.ok_or_else(unconfirmed)?.map_err(publish_error)
     }
 
     /// Waits until an audience has a new message.
@@ -121,22 +137,24 @@ impl Messages {
         Ok(v1::Reach { enough: true, heard: 1, lacking, missing: reach.missing })
     }
 
-    /// Runs work that depends on other agents. Returns `None` if the call gives up first.
+    /// Runs work that depends on other agents, and on the own messages below `own_end`. Returns `None` if the call gives
+    /// up first.
     async fn unless_cut_off<T>(
         &self,
         confirmation: Confirmation,
+        own_end: u64,
         work: impl Future<Output = T>,
     ) -> Option<T> {
         tokio::select! {
             biased;
             done = work => Some(done),
-            () = self.lose_patience(), if confirmation == Confirmation::Usual => None,
+            () = self.lose_patience(own_end), if confirmation == Confirmation::Usual => None,
         }
     }
 
-    /// Returns when no message has been confirmed for the time of the patience, and no link has a queue. On a slow link,
-    /// the request for a receipt waits behind the messages, and a link stays up only while it advances.
-    async fn lose_patience(&self) {
+    /// Returns when no message below `own_end` has been confirmed for the time of the patience, and no link has a queue.
+    /// On a slow link, the request for a receipt waits behind the messages, and a link stays up only while it advances.
+    async fn lose_patience(&self, own_end: u64) {
         let mut kept_end = self.node.kept_end();
         let mut end = Instant::now() + PATIENCE;
 
@@ -145,7 +163,7 @@ impl Messages {
 
             let now = Instant::now();
             let soon = now + 3 * CHECK_INTERVAL;
-            if replace(&mut kept_end, self.node.kept_end()) < kept_end {
+            if replace(&mut kept_end, self.node.kept_end()) < kept_end.min(own_end) {
                 end = now + PATIENCE;
             } else if end < soon && self.has_queued_data().await {
                 end = soon;

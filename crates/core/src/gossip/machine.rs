@@ -373,7 +373,7 @@ impl Gossip {
 
     fn want_receipt(&mut self, origin: Origin, cx: &mut Cx<'_>) {
         let shared = &self.shared;
-        if origin == shared.own {
+        if origin == shared.own && shared.store.first_unconfirmed().is_some() {
             self.receipts.want(self.publisher.accepted_end(shared), &shared.store, cx);
         } else {
             let peers: Vec<NodeId> = shared.neighbors.active_ids().collect();
@@ -390,10 +390,15 @@ impl Gossip {
     }
 
     fn on_receipt(&mut self, from: NodeId, have: Have, cx: &mut Cx<'_>) {
+        let origin = have.origin;
         let before = self.shared.store.unconfirmed();
+        let Some(whole) = self.shared.read_have(have.clone()) else { return self.shared.ignore() };
         self.on_have(from, have, cx);
         self.repair.arm(cx);
 
+        if let Some(neighbor) = self.shared.neighbors.get_mut(from) {
+            neighbor.note_receipt(origin, &whole);
+        }
         if self.shared.store.unconfirmed() < before {
             self.receipts.on_progress(from, cx.now());
         }

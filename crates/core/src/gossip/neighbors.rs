@@ -21,6 +21,8 @@ pub(super) struct Neighbor {
     is_eager: bool,
     /// The rumors that it is known to have. It may have restarted since.
     has: BTreeMap<Origin, SequenceSet>,
+    /// The rumors in its receipts. Each of these streams is also in `has`.
+    receipts: BTreeMap<Origin, SequenceSet>,
     /// The streams whose record was sent to it since the link came up.
     records_sent: BTreeSet<Origin>,
     /// Whether it has sent the hash of a member table, which shows that it is in a joined network.
@@ -138,6 +140,7 @@ impl NeighborTable {
         for neighbor in self.0.values_mut() {
             if neighbor.has.len() >= streams_max {
                 neighbor.has.retain(|origin, _| is_known(origin));
+                neighbor.receipts.retain(|origin, _| is_known(origin));
             }
             if neighbor.records_sent.len() >= streams_max {
                 neighbor.records_sent.retain(&is_known);
@@ -208,6 +211,7 @@ impl Neighbor {
         self.common_own_end = 0;
 
         self.has.clear();
+        self.receipts.clear();
         self.records_sent.clear();
         self.comparisons.clear();
     }
@@ -244,9 +248,21 @@ impl Neighbor {
         self.stream(origin).is_some_and(|has| has.contains(sequence))
     }
 
+    /// The rumors of a stream that its receipts have listed.
+    pub(super) fn receipt(&self, origin: Origin) -> Option<&SequenceSet> {
+        self.receipts.get(&origin)
+    }
+
+    pub(super) fn note_receipt(&mut self, origin: Origin, sequences: &SequenceSet) {
+        if self.has.contains_key(&origin) {
+            self.receipts.entry(origin).or_default().merge(sequences);
+        }
+    }
+
     /// Stops assuming that it has any rumors of this stream.
     pub(super) fn forget_stream(&mut self, origin: Origin) {
         self.has.remove(&origin);
+        self.receipts.remove(&origin);
     }
 
     /// Whether the record of this stream should be sent ahead of its rumors. The neighbour does not

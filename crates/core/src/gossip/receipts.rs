@@ -2,6 +2,9 @@
 //!
 //! The request follows the rumors on their link, and covers all that were published in the same batch of inputs. Only
 //! the application causes requests. Without them, confirmations arrive with the regular comparisons.
+//!
+//! A comparison also counts single chunks, and rumors that the neighbour has given up. That is enough to make room in
+//! the store. Only a receipt shows that the neighbour has got a whole message.
 
 use super::{
     Message, Origin, Timer,
@@ -134,9 +137,9 @@ pub(super) fn request(to: &[NodeId], origin: Origin, store: &Store, cx: &mut Cx<
     }
 }
 
-/// Tells a neighbour what this node has of a stream.
+/// Tells a neighbour which whole messages of a stream have arrived here.
 pub(super) fn answer(to: NodeId, origin: Origin, store: &Store, cx: &mut Cx<'_>) {
-    if let Some(known) = store.known(origin) {
-        cx.send(to, Message::Receipt(known.to_have(origin)));
+    if let Some(whole) = store.whole(origin) {
+        cx.send(to, Message::Receipt(whole.to_have(origin)));
     }
 }

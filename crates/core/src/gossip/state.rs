@@ -115,13 +115,9 @@ impl Gossip {
         self.shared.store.named().find(|origin| origin.life == instance)
     }
 
-    /// The first number of a stream, from this one on, that no neighbour is known to have.
-    pub fn kept_end(&self, origin: Origin, first: u64) -> u64 {
-        if origin == self.shared.own {
-            return self.unconfirmed_span().start.max(first);
-        }
-
-        let streams = self.shared.neighbors.active().filter_map(|(_, it)| it.stream(origin));
+    /// The end of the longest run of a stream, from this number on, for which one linked neighbour has sent receipts.
+    pub fn receipt_end(&self, origin: Origin, first: u64) -> u64 {
+        let streams = self.shared.neighbors.active().filter_map(|(_, it)| it.receipt(origin));
         let spans = streams.map(|has| has.span(first)).filter(|(has_first, _)| *has_first);
         spans.map(|(_, last)| last + 1).max().unwrap_or(first)
     }

@@ -504,6 +504,14 @@ impl Store {
         self.streams.get(&origin).map(|stream| &stream.known)
     }
 
+    /// The numbers of one stream whose messages have arrived with all their chunks, if there are any.
+    pub(super) fn whole(&self, origin: Origin) -> Option<SequenceSet> {
+        // Chunks are joined only when their stream has a name.
+        let stream = self.streams.get(&origin).filter(|stream| stream.name.is_some())?;
+        let whole = stream.arrived_without(self.incomplete.spans(origin));
+        (whole.end() > 0).then_some(whole)
+    }
+
     /// The first rumor of a stream, from this one on, that is neither known nor given up.
     pub(super) fn first_missing(&self, origin: Origin, from: u64) -> u64 {
         match self.known(origin).map(|known| known.span(from)) {

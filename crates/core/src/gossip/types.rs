@@ -430,7 +430,7 @@ pub enum Message {
     },
     /// Announces what the sender has of one stream, and asks for a [`Message::Receipt`].
     WantReceipt(Have),
-    /// What the sender has of that stream.
+    /// The messages of that stream that have arrived at the sender with all their chunks.
     Receipt(Have),
 }
 
@@ -520,7 +520,7 @@ pub enum Command {
     Forget(NodeId),
     /// Exchange rumors with this peer too, as if it were in [`Neighbors::Listed`].
     AddNeighbor(NodeId),
-    /// Ask for a receipt for all rumors of this origin so far. See [`super::Gossip::kept_end`]. For own rumors, the node
+    /// Ask for a receipt for all rumors of this origin so far. See [`super::Gossip::receipt_end`]. For own rumors, the node
     /// repeats the request until they are confirmed.
     WantReceipt(Origin),
 }

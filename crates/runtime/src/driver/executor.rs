@@ -634,10 +634,15 @@ impl Executor {
         let Some(gossip) = self.stack().gossip() else { return };
 
         let known = *self.shared.kept_end.borrow();
-        let end = self.stack().kept_end(gossip.own_origin(), known);
-        if end > known {
-            self.shared.kept_end.send_replace(end);
+        let end = self.stack().kept_end();
+        if end <= known {
+            return;
         }
+
+        if self.stack().receipt_end(gossip.own_origin(), known) < end {
+            self.shared.receipts_from.store(end, Ordering::Release);
+        }
+        self.shared.kept_end.send_replace(end);
     }
 
     fn announce_values(&self) {

@@ -431,7 +431,7 @@ fn request_keeper(origin: InstanceId, sequences: Range<u64>, executor: &mut Exec
     let origin = executor.stack().gossip().and_then(|gossip| gossip.origin_of(origin));
     let Some(origin) = origin else { return sequences.end };
 
-    let end = executor.stack().kept_end(origin, sequences.start);
+    let end = executor.stack().receipt_end(origin, sequences.start);
     if end < sequences.end {
         executor.command(Command::Gossip(gossip::Command::WantReceipt(origin)));
     }

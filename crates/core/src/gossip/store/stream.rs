@@ -112,6 +112,21 @@ impl Stream {
         self.given_up.get_or_insert_default().cover(first, last);
     }
 
+    /// The known numbers, without those that were given up, and without these further ranges.
+    pub(super) fn arrived_without(&self, ranges: impl Iterator<Item = (u64, u64)>) -> SequenceSet {
+        let mut lacking = self.given_up.as_deref().cloned().unwrap_or_default();
+        for (first, last) in ranges {
+            lacking.cover(first, last);
+        }
+
+        // The newest come first, in case there is no room for all ranges.
+        let mut arrived = SequenceSet::default();
+        for (first, last) in lacking.missing(&self.known).into_iter().rev() {
+            arrived.insert(first, last);
+        }
+        arrived
+    }
+
     /// Whether this rumor may have been given up.
     pub(super) fn may_be_given_up(&self, sequence: u64) -> bool {
         let content = self.get(sequence).map(|retained| &retained.rumor.content);

@@ -30,7 +30,7 @@ fn one_request_covers_a_batch_and_goes_to_the_fastest_neighbor() {
 
     node.receive(2, receipt(0, 3));
     node.receive(1, receipt(0, 3));
-    assert_eq!(node.gossip.kept_end(origin(0), 1), 3);
+    assert_eq!(node.gossip.receipt_end(origin(0), 1), 3);
 
     publish_with_receipt(&mut node, HELLO);
     assert_eq!(node.timer(Timer::Receipt, 0), [send(2, request(0, 4)), set(Timer::Receipt, 50)]);
@@ -91,15 +91,48 @@ fn request_follows_the_last_chunks() {
 }
 
 #[test]
-fn rumor_of_another_origin_is_kept_only_by_a_linked_neighbor() {
-    let mut node = TestNode::with_record(tree(), &[1, 2]);
+fn rumor_of_another_origin_needs_the_receipt_of_a_linked_neighbor() {
+    let mut node = TestNode::with_record(tree(), &[1]);
     node.receive(1, rumor(9, 1, 1));
-    assert_eq!(node.gossip.kept_end(origin(9), 1), 2);
+    assert_eq!(node.gossip.receipt_end(origin(9), 1), 1);
+
+    assert_eq!(node.command(Command::WantReceipt(origin(9))), [send(1, request(9, 2))]);
+    node.receive(1, receipt(9, 2));
+    assert_eq!(node.gossip.receipt_end(origin(9), 1), 2);
 
     node.link_down(1);
-    assert_eq!(node.gossip.kept_end(origin(9), 1), 1);
+    assert_eq!(node.gossip.receipt_end(origin(9), 1), 1);
+}
 
-    assert_eq!(node.command(Command::WantReceipt(origin(9))), [send(2, request(9, 2))]);
-    node.receive(2, receipt(9, 2));
-    assert_eq!(node.gossip.kept_end(origin(9), 1), 2);
+#[test]
+fn comparison_is_no_receipt() {
+    let mut node = TestNode::new(tree(), &[1]);
+    node.publish(HELLO);
+    node.receive(1, digest(0, 2));
+    assert_eq!((node.status().unconfirmed, node.gossip.receipt_end(origin(0), 1)), (0, 1));
+
+    assert_eq!(node.command(Command::WantReceipt(origin(0))), [send(1, request(0, 2))]);
+    node.receive(1, receipt(0, 2));
+    assert_eq!(node.gossip.receipt_end(origin(0), 1), 2);
+}
+
+#[test]
+fn receipt_omits_a_rumor_that_was_given_up() {
+    let mut node = TestNode::with_record(tree(), &[1]);
+    node.receive(1, rumor(9, 2, 1));
+    node.gossip.shared.store.give_up(Range { origin: origin(9), first: 1, last: 1 });
+
+    let with_gap = send(1, Message::Receipt(have(9, 1, &[(2, 2)])));
+    assert!(node.receive(1, request(9, 3)).contains(&with_gap));
+}
+
+#[test]
+fn receipt_waits_for_all_chunks() {
+    let mut node = TestNode::with_record(Config { piece_bytes: PIECE_BYTES_MIN, ..tree() }, &[1]);
+
+    for (index, up_to) in [(1, 1), (0, 3)] {
+        let content = Content::Piece { index, count: 2, topic: Topic::default(), payload: HELLO };
+        node.receive(1, rumor_with(origin(9), 1 + u64::from(index), 1, content));
+        assert!(node.receive(1, request(9, 3)).contains(&send(1, receipt(9, up_to))));
+    }
 }
