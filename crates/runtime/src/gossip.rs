@@ -182,6 +182,16 @@ impl Node {
         .await
     }
 
+    /// Returns the nodes that the only member of a group knew before its restart, and has not heard of since.
+    #[doc(hidden)]
+    pub async fn remembered_members(&self) -> Vec<Member> {
+        self.inspect(|core| {
+            let gossip = core.gossip().filter(|_| core.view().is_some_and(|view| view.len() == 1));
+            gossip.into_iter().flat_map(Gossip::remembered).cloned().collect()
+        })
+        .await
+    }
+
     /// Subscribes to the rumors of a topic from now on.
     pub fn subscribe(&self, topic: Topic) -> Rumors {
         Rumors::new(Some(topic), &self.shared().rumors)

@@ -54,12 +54,13 @@ const SET_ASIDE: &str = "set-aside-";
 /// The files that a running node keeps open, apart from its log.
 const OPEN_FILES: [&str; 4] = [FILE, LOCK, jobs::JOURNAL, values::FILE];
 /// The files that a node or its agent replaces as a whole.
-const REPLACED_FILES: [&str; 7] = [
+const REPLACED_FILES: [&str; 8] = [
     OBSERVED,
     addresses::FILE,
     jobs::FILE,
     members::ADDRESSES,
     members::NAMES,
+    members::OTHERS,
     file::LOCAL_HOLDS,
     file::IDS,
 ];

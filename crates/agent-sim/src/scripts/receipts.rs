@@ -135,6 +135,40 @@ fn lone_agent_answers_at_once() {
 }
 
 #[test]
+fn only_member_expects_its_observer_after_a_restart() {
+    let restart = |fleet: &mut Fleet, is_orderly: bool| {
+        fleet.wait(secs(1));
+        if is_orderly {
+            fleet.stop(&[0])
+        } else {
+            fleet.kill(0)
+        }
+        fleet.start_all(&[0]);
+    };
+
+    on_fleet(Setup { observers: 1, ..Setup::of(1) }, |fleet| {
+        fleet.stop(&[1]);
+        restart(fleet, false);
+        fleet.call(0, async |client| client.publish("news", "alone").await).unwrap();
+
+        fleet.start_all(&[1]);
+        fleet.wait(secs(5));
+        fleet.cut_power(1);
+        for is_orderly in [false, true] {
+            restart(fleet, is_orderly);
+            expect_spreading(&fleet.publish_with_id(0).unwrap_err());
+        }
+
+        let findings = fleet.doctor(0).unwrap().concat();
+        assert!(findings.contains("roundelay forget n1"), "{findings}");
+        fleet.forget_member(0, 1).unwrap();
+        fleet.publish_with_id(0).unwrap();
+        restart(fleet, false);
+        fleet.call(0, async |client| client.publish("news", "alone").await).unwrap();
+    });
+}
+
+#[test]
 fn agent_that_is_cut_off_fails_and_its_messages_keep_spreading() {
     for at in [0, OBSERVER] {
         on_fleet(observed(), |fleet| {

@@ -232,7 +232,14 @@ impl Roster {
     }
 
     async fn records(&self) -> Records {
-        let records = self.node.members().await.into_iter().chain(self.node.former_members().await);
+        // The plan has the absent members, so the rest are observers.
+        let mut observers = self.node.remembered_members().await;
+        if let Some(plan) = self.node.plan() {
+            observers.retain(|record| plan.absent.find(record.name.id()).is_none());
+        }
+
+        let records = observers.into_iter().chain(self.node.members().await);
+        let records = records.chain(self.node.former_members().await);
         records.map(|record| (record.name.id(), record)).collect()
     }
 

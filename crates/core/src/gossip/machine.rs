@@ -178,6 +178,9 @@ impl Gossip {
             }
             (Command::Leave, Some(membership)) => membership.leave(&shared.neighbors, cx),
             (Command::Forget(peer), Some(membership)) => membership.forget(peer, shared, cx),
+            (Command::Remember { name, address }, Some(membership)) => {
+                membership.remember(name, address);
+            }
             (Command::Absent(peer), Some(membership)) => membership.on_absent(peer, shared, cx),
             (Command::Latency(latency), Some(membership)) => membership.on_latency(latency, cx),
         }

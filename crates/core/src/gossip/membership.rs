@@ -194,9 +194,14 @@ impl Membership {
         self.relink_for_group(cx);
     }
 
+    pub(super) fn remember(&mut self, name: Name, address: String) {
+        self.members.remember(name, address);
+    }
+
     /// An operator knows that this former member does not return. It counts as departed everywhere,
     /// until it announces itself again.
     pub(super) fn forget(&mut self, peer: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
+        self.members.forget_remembered(peer);
         if !self.members.is_gone(peer, &shared.neighbors) {
             return;
         }

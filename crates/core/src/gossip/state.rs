@@ -141,6 +141,7 @@ impl Gossip {
         self.shared.neighbors.is_alone()
             && !self.is_joining()
             && self.live_count() <= 1
+            && self.remembered().next().is_none()
             && self.former_members().all(|member| member.state == MemberState::Left)
     }
 
@@ -231,6 +232,11 @@ impl Gossip {
     /// The members that have died or left, as far as they are remembered.
     pub fn former_members(&self) -> impl Iterator<Item = &Member> {
         self.table().into_iter().flat_map(Members::former_records)
+    }
+
+    /// The nodes of [`super::Command::Remember`] that this instance has not heard of.
+    pub fn remembered(&self) -> impl Iterator<Item = &Member> {
+        self.table().into_iter().flat_map(Members::remembered)
     }
 
     /// The other members of the group, and the former ones that are remembered.

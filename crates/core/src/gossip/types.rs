@@ -523,6 +523,13 @@ pub enum Command {
     /// Ask for a receipt for all rumors of this origin so far. See [`super::Gossip::receipt_end`]. For own rumors, the node
     /// repeats the request until they are confirmed.
     WantReceipt(Origin),
+    /// An earlier instance knew this node, which had not left. It may return, until it is heard of or forgotten.
+    Remember {
+        /// Its name.
+        name: Name,
+        /// Its last address, as `host:port`.
+        address: String,
+    },
 }
 
 /// A rumor, as the application receives it.

@@ -103,7 +103,13 @@ impl Executor {
             members::learn_saved(saved, self.data_dir.roster(), &self.shared);
         }
         self.labels.extend(self.data_dir.take_labels());
+
+        // The start may already save another roster.
+        let others = self.data_dir.roster().map(|it| it.others.clone()).unwrap_or_default();
         self.input(Input::Start(saved.map(Box::new)));
+        for (name, address) in others {
+            self.command(Command::Gossip(gossip::Command::Remember { name, address }));
+        }
 
         for settings in role_settings {
             self.command(Command::Roles(settings));

@@ -23,6 +23,8 @@ const NAMES_MAX: usize = 256;
 /// The number of other observers that an observer saves. They lead it to the group if all members are replaced while it
 /// is switched off.
 const SPARES: usize = 4;
+/// The number of other nodes that the only member saves. One is enough to keep it from confirming rumors alone.
+const OTHERS_MAX: usize = 64;
 
 /// Learns the names that an earlier instance knew.
 pub(super) fn learn_saved(saved: &Saved, roster: Option<&Roster>, shared: &Shared) {
@@ -56,15 +58,23 @@ pub(super) fn roster(stack: &Stack, known: &Roster, other_senders: Vec<Name>) ->
     names.extend(stack.view().into_iter().flat_map(names_in).cloned());
     names.extend(other_senders);
 
-    Roster { contacts, names }
+    let others = match stack.view() {
+        Some(view) if view.len() == 1 => others_of_only_member(stack),
+        None if !stack.observes() => known.others.clone(),
+        _ => Vec::new(),
+    };
+    Roster { contacts, names, others }
 }
 
-/// Returns whether the news about this node can change the contacts that an observer saves.
+/// Returns whether the news about this node can change the contacts that an observer or the only member saves.
 pub(super) fn concerns_contacts(member: &gossip::Member, stack: &Stack, known: &Roster) -> bool {
-    let Some(plan) = stack.plan().filter(|_| stack.observes()) else { return false };
+    let (saved, limit) = match stack.plan() {
+        Some(plan) if stack.observes() => (&known.contacts, plan.voters.len() + SPARES),
+        _ if stack.view().is_some_and(|view| view.len() == 1) => (&known.others, OTHERS_MAX),
+        _ => return false,
+    };
 
-    let has_room = known.contacts.len() < plan.voters.len() + SPARES;
-    has_room || known.contacts.iter().any(|(name, _)| *name == member.name)
+    saved.len() < limit || saved.iter().any(|(name, _)| *name == member.name)
 }
 
 /// Tells the join check which machines the group contains.
@@ -119,6 +129,20 @@ fn contacts_of_observer(stack: &Stack, plan: &Plan, known: &Roster) -> Vec<Conta
     }
 
     voters.filter(|voter| voter.name.id() != me).chain(spares).map(contact).collect()
+}
+
+/// Returns the observers and the absent members that have not left. Without them, the next instance would take itself
+/// for the whole network, and confirm rumors that only it has.
+fn others_of_only_member(stack: &Stack) -> Vec<Contact> {
+    let Some(gossip) = stack.gossip() else { return Vec::new() };
+    let is_expected = |member: &&gossip::Member| {
+        let id = member.name.id();
+        let is_absent = stack.plan().is_some_and(|plan| plan.absent.find(id).is_some());
+        id != stack.id() && member.state != MemberState::Left && (is_absent || !member.in_group)
+    };
+
+    let all = gossip.remembered().chain(gossip.members()).chain(gossip.former_members());
+    all.filter(is_expected).take(OTHERS_MAX).map(contact).collect()
 }
 
 fn contact(member: &gossip::Member) -> Contact {

@@ -299,8 +299,9 @@ impl RequestHandler {
 
         // After a restart of all members, only their view knows of an absent one.
         let is_absent = executor.stack().plan().is_some_and(|plan| plan.absent.find(id).is_some());
+        let is_remembered = gossip.remembered().any(|member| member.name == *name);
         match gossip.member(id) {
-            None if !is_absent => return Err(ForgetError::Unknown),
+            None if !is_absent && !is_remembered => return Err(ForgetError::Unknown),
             Some(_) if !gossip.is_gone(id) => return Err(ForgetError::Alive),
             _ => {}
         }
@@ -326,6 +327,7 @@ impl RequestHandler {
         }
         executor.command(Command::Gossip(gossip::Command::Forget(id)));
         executor.command(Command::Roles(roundelay_core::roles::Command::Retire(name.clone())));
+        executor.save_members(Vec::new());
         Ok(())
     }
 }

@@ -189,7 +189,7 @@ fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Res
     let mut check = JoinCheck::new(plan.name.clone(), joins.clone(), memory);
 
     if let Some(record) = record
-        && let Some(Roster { contacts, names }) = data_dir.roster()
+        && let Some(Roster { contacts, names, .. }) = data_dir.roster()
     {
         let listed = record.installed.view.members.iter().map(|member| &member.name);
         for name in listed.chain(names) {

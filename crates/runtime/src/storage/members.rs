@@ -1,10 +1,11 @@
-//! Remembers the members of the group, in two text files of the data directory.
+//! Remembers the members of the group, in text files of the data directory.
 //!
 //! `members.txt` has a line `name host:port` for each other member, which operators may edit. An
 //! observer also lists a few other observers.
 //! `names.txt` has the names of current and recent members, because a delivery contains only a hash
-//! of its sender's name. Both files are only hints for the next start, so invalid lines are
-//! skipped.
+//! of its sender's name.
+//! `others.txt` has the lines of the nodes that the only member of a group expects, such as its observers.
+//! The files are only hints for the next start, so invalid lines are skipped.
 
 use super::saver::Saver;
 use crate::file;
@@ -18,6 +19,7 @@ use std::{
 
 pub(super) const ADDRESSES: &str = "members.txt";
 pub(super) const NAMES: &str = "names.txt";
+pub(super) const OTHERS: &str = "others.txt";
 /// The maximum number of saved addresses. No group has this many members.
 const ADDRESSES_MAX: usize = 256;
 /// The maximum number of names to read. A node never saves this many.
@@ -35,6 +37,8 @@ pub(crate) struct Roster {
     pub(crate) contacts: Vec<Contact>,
     /// The names of members and former members.
     pub(crate) names: BTreeSet<Name>,
+    /// The nodes that could confirm a rumor, if this node is the only member.
+    pub(crate) others: Vec<Contact>,
 }
 
 /// The files of a running node. Dropping it waits until the last change is written.
@@ -68,12 +72,16 @@ impl Members {
 }
 
 pub(super) fn load(dir: &Path) -> Roster {
-    let contacts = read(&dir.join(ADDRESSES), "`name host:port`", parse_contact);
+    let contacts = |file: &str| {
+        let all = read(&dir.join(file), "`name host:port`", parse_contact);
+        all.into_iter().take(ADDRESSES_MAX).collect::<Vec<_>>()
+    };
     let names = read(&dir.join(NAMES), "a name", parse_name);
 
     Roster {
-        contacts: contacts.into_iter().take(ADDRESSES_MAX).collect(),
+        contacts: contacts(ADDRESSES),
         names: names.into_iter().take(NAMES_READ_MAX).collect(),
+        others: contacts(OTHERS),
     }
 }
 
@@ -156,9 +164,15 @@ fn is_intact(text: &str) -> bool {
 }
 
 fn save(dir: &Path, known: &Roster) -> io::Result<()> {
-    let contacts = known.contacts.iter().take(ADDRESSES_MAX);
-    replace(dir, ADDRESSES, contacts.map(|(name, address)| format!("{name} {address}")))?;
-    replace(dir, NAMES, known.names.iter().map(ToString::to_string))
+    let line = |(name, address): &Contact| format!("{name} {address}");
+    replace(dir, ADDRESSES, known.contacts.iter().take(ADDRESSES_MAX).map(line))?;
+    replace(dir, NAMES, known.names.iter().map(ToString::to_string))?;
+
+    // Most nodes never need this file.
+    if !known.others.is_empty() || dir.join(OTHERS).exists() {
+        replace(dir, OTHERS, known.others.iter().map(line))?;
+    }
+    Ok(())
 }
 
 /// Replaces a file with these lines as a whole, unless it has them. Every node of a fleet saves when the members change.
@@ -235,15 +249,21 @@ mod tests {
         let known = Roster {
             contacts: contacts.map(|(member, address)| (name(member), address.to_owned())).into(),
             names: ["web1", "web3"].map(name).into(),
+            others: vec![(name("edge"), "h:9".into())],
         };
-        save(dir.path(), &known).unwrap();
-        assert_eq!(load(dir.path()), known);
+        for known in [known.clone(), Roster { others: Vec::new(), ..known }] {
+            save(dir.path(), &known).unwrap();
+            assert_eq!(load(dir.path()), known);
+        }
 
         fs::write(dir.path().join(ADDRESSES), "web1\n\nweb2  h:x\n# web3 h:1\nweb4\th:1 \n")
             .unwrap();
         fs::write(dir.path().join(NAMES), "\nweb 3\nweb5").unwrap();
-        let known =
-            Roster { contacts: vec![(name("web4"), "h:1".into())], names: [name("web5")].into() };
+        let known = Roster {
+            contacts: vec![(name("web4"), "h:1".into())],
+            names: [name("web5")].into(),
+            others: Vec::new(),
+        };
         assert_eq!(load(dir.path()), known);
     }
 }

@@ -12,7 +12,12 @@ use crate::{
     },
     id::{InstanceId, Name, NodeId},
 };
-use alloc::{collections::BTreeSet, string::String, sync::Arc, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    string::String,
+    sync::Arc,
+    vec::Vec,
+};
 use core::ops::RangeInclusive;
 
 /// Number of former members to remember; it rises to the number of live members. A forgotten member
@@ -48,6 +53,9 @@ pub(crate) struct Members {
     /// Former members. Those of the group have their own list, so that others do not displace them.
     departed: Departed,
     departed_of_group: Departed,
+    /// The nodes that an earlier run of this node knew, and that the table lacks. They count as dead, but no other node
+    /// hears of that, because they may be running.
+    remembered: BTreeMap<NodeId, Member>,
     identity: Identity,
 }
 
@@ -85,6 +93,7 @@ impl Members {
             is_fixed: false,
             departed: Departed::default(),
             departed_of_group: Departed::default(),
+            remembered: BTreeMap::new(),
             identity: Identity::default(),
         }
     }
@@ -189,6 +198,10 @@ impl Members {
         self.table.records().iter().map(|(_, member)| member).filter(|member| !member.is_alive())
     }
 
+    pub(crate) fn remembered(&self) -> impl Iterator<Item = &Member> {
+        self.remembered.values()
+    }
+
     /// The records of the live and former members with these ids.
     pub(crate) fn records_among(
         &self,
@@ -259,6 +272,7 @@ impl Members {
 
         let before = self.get(id).cloned();
         Arc::make_mut(&mut self.table).insert(member.clone());
+        self.forget_remembered(id);
 
         // A member that stays departed keeps its place in the list.
         let was_in_same_list = before
@@ -272,6 +286,19 @@ impl Members {
         let has_departed = !member.is_alive() && !was_in_same_list;
         let forgotten = if has_departed { self.add_departed(member) } else { Vec::new() };
         Replaced { before, forgotten }
+    }
+
+    /// Notes a node that an earlier run of this node knew, unless the table has it.
+    pub(super) fn remember(&mut self, name: Name, address: String) {
+        let id = name.id();
+        if self.get(id).is_none() && self.remembered.len() < DEPARTED_MAX {
+            let member = Member::alive(name, UNKNOWN_INSTANCE, address);
+            self.remembered.insert(id, Member { state: MemberState::Dead, ..member });
+        }
+    }
+
+    pub(super) fn forget_remembered(&mut self, id: NodeId) {
+        self.remembered.remove(&id);
     }
 
     /// Changes the address of a member that is known only from an earlier run of this node. Returns

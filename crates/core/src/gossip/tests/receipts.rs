@@ -136,3 +136,21 @@ fn receipt_waits_for_all_chunks() {
         assert!(node.receive(1, request(9, 3)).contains(&send(1, receipt(9, up_to))));
     }
 }
+
+#[test]
+fn remembered_node_counts_until_it_leaves_or_is_forgotten() {
+    let mut node = TestNode::new(joined(name(0)), &[]);
+    assert!(node.gossip.knows_nobody());
+
+    for n in [1, 2] {
+        node.command(Command::Remember { name: name(n), address: name(n).to_string() });
+    }
+    node.command(Command::Forget(peer(1)));
+    assert!(!node.gossip.knows_nobody());
+    assert_eq!(node.gossip.former_members().count(), 0, "no other node hears of a death");
+
+    node.link_up(2);
+    node.receive(2, records(&[Member { state: MemberState::Left, ..member(2) }]));
+    node.link_down(2);
+    assert!(node.gossip.knows_nobody());
+}
