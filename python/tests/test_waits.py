@@ -88,6 +88,7 @@ NO_ANSWER = "the agent has no answer from web3; `roundelay doctor` shows why"
         ("deliveries", {"through": "web3"}, NO_ANSWER),
         ("set", {}, _waits.SLOW_MEMBER),
         ("publish", {}, _waits.NO_RECEIPT),
+        ("publish", {"observer": True, "is_alone": True}, _waits.CUT_OFF),
     ],
 )
 def test_timeout_names_whom_the_call_has_waited_for(

@@ -15,8 +15,8 @@ use crate::{
     message_log::MessageLog,
 };
 use order_wait::order_wait;
-use roster::Roster;
-use roundelay::{Node, NodeId, PeerState, Time, core::stack};
+use roster::{Roster, is_connected};
+use roundelay::{Node, NodeId, Time, core::stack};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
 use roundelay_client::{
     api::{obstacle::INIT_REMEDY, v1},
@@ -138,6 +138,7 @@ impl StatusSource {
             awaits_init: awaits_init && view == 0,
             full_members: node.full_members().iter().map(ToString::to_string).collect(),
             history: self.archive.status(),
+            is_alone: !is_connected(&status),
         };
 
         if let Some(member) = member {
@@ -230,8 +231,7 @@ impl StatusSource {
 
     /// The addresses of `--join`, unless a node has connected or has refused the agent.
     fn unanswered(&self, status: &stack::Status) -> Vec<String> {
-        let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
-        if is_connected || !self.node.failed_links().is_empty() {
+        if is_connected(status) || !self.node.failed_links().is_empty() {
             return Vec::new();
         }
         self.joins.clone()

@@ -173,9 +173,6 @@ impl Wait {
             cause = None;
 
             if let Some((agent, status)) = answer {
-                // The further questions can take too long, as when the member of an observer is frozen.
-                cause = matches!(self.awaited, Awaited::Receipt).then(|| NO_RECEIPT.into());
-
                 let is_long = true;
                 cause = Box::pin(self.cause(&agent, status, is_long)).await;
             }
@@ -242,8 +239,8 @@ impl Wait {
             Awaited::Room | Awaited::Receipt if status.provisional => {
                 (None, Some(SEARCHING.into()))
             }
-            Awaited::Room => publishing_cause(agent, &status, ALONE, UNCONFIRMED).await,
-            Awaited::Receipt => publishing_cause(agent, &status, CUT_OFF, NO_RECEIPT).await,
+            Awaited::Room => publishing_cause(&status, ALONE, UNCONFIRMED),
+            Awaited::Receipt => publishing_cause(&status, CUT_OFF, NO_RECEIPT),
             Awaited::Value => (None, Some(UNSAVED.into())),
             Awaited::Audience(nodes) => (excess_audience(agent, nodes).await, Some(TOO_FEW.into())),
         };
@@ -290,20 +287,14 @@ fn no_answer(members: &[&str]) -> Option<String> {
 }
 
 /// Returns `alone` as the fault if no other agent can take a message, and the cause of a long wait.
-async fn publishing_cause(
-    agent: &Agent,
+fn publishing_cause(
     status: &v1::StatusResponse,
     alone: &str,
     slow: &str,
 ) -> (Option<String>, Option<String>) {
-    // The agent lists itself.
-    let is_up = |member: &&v1::Member| member.state() == State::Up;
-    let known = timeout(MEMBER_TIME, members(agent)).await.ok().and_then(Result::ok);
-    let is_alone = known.is_some_and(|it| it.members.iter().filter(is_up).count() <= 1);
-
     // An id can only be checked against the stored messages once the agent has fetched them.
     let is_behind = doubt_of(status, Subject::Values) == Some(v1::Reason::Behind);
-    (is_alone.then(|| alone.into()), Some(if is_behind { BEHIND } else { slow }.into()))
+    (status.is_alone.then(|| alone.into()), Some(if is_behind { BEHIND } else { slow }.into()))
 }
 
 /// Returns the cause if a message waits for more nodes than its group has.

@@ -36,8 +36,7 @@ UNSAVED = "the agent is still catching up with its group, or its disk is slow"
 TOO_FEW = "too few agents have confirmed it; `roundelay members` shows the agents that are up"
 SLOW_MEMBER = "the members have not yet confirmed it; `roundelay doctor` checks each of them"
 
-#: The numbers of `STATE_UP` and `STATE_LEFT`.
-_UP = 1
+#: The number of `STATE_LEFT`.
 _LEFT = 4
 
 #: The last answer to each question, and the time of its arrival.
@@ -91,9 +90,9 @@ class Wait:
 
         match self.awaited:
             case Awaited.ROOM:
-                return (yield from self._cause_of_publishing(status, ALONE, UNCONFIRMED))
+                return _cause_of_publishing(status, ALONE, UNCONFIRMED)
             case Awaited.RECEIPT:
-                return (yield from self._cause_of_publishing(status, CUT_OFF, NO_RECEIPT))
+                return _cause_of_publishing(status, CUT_OFF, NO_RECEIPT)
             case Awaited.VALUE:
                 return UNSAVED
             case Awaited.AUDIENCE:
@@ -113,17 +112,6 @@ class Wait:
 
         is_for_members = self.awaited in (Awaited.CURRENT, Awaited.MEMBERS)
         return _obstacle(status) or _no_answer(names) or (SLOW_MEMBER if is_for_members else None)
-
-    def _cause_of_publishing(self, status: _api.Proto, alone: str, slow: str) -> Steps[str]:
-        if status.provisional:
-            return SEARCHING
-
-        # The agent lists itself.
-        answer = yield from ask_once(self.address, "Members", LOCAL_TIMEOUT)
-        if answer and sum(member.state == _UP for member in answer.members) <= 1:
-            return alone
-        # An id can only be checked against the stored messages once the agent has fetched them.
-        return BEHIND if doubt_of(status, "values") is Doubt.BEHIND else slow
 
 
 def excess_audience(address: str, nodes: int, limit: float) -> Steps[str | None]:
@@ -151,6 +139,16 @@ def ask_once(address: str, method: str, limit: float, **fields: object) -> Steps
                 answer = None
             _answers[key] = (time.monotonic(), answer)
         return _answers[key][1]
+
+
+def _cause_of_publishing(status: _api.Proto, alone: str, slow: str) -> str:
+    if status.provisional:
+        return SEARCHING
+    if status.is_alone:
+        return alone
+
+    # An id can only be checked against the stored messages once the agent has fetched them.
+    return BEHIND if doubt_of(status, "values") is Doubt.BEHIND else slow
 
 
 def _obstacle(status: _api.Proto) -> str | None:

@@ -197,6 +197,16 @@ fn agent_that_is_cut_off_fails_and_its_messages_keep_spreading() {
 }
 
 #[test]
+fn observer_says_that_no_other_agent_is_connected() {
+    on_fleet(observed(), |fleet| {
+        (0..3).for_each(|at| fleet.kill(at));
+
+        let error = fleet.publish_with_id(OBSERVER).unwrap_err().to_string();
+        assert!(error.contains("no other agent is connected"), "{error}");
+    });
+}
+
+#[test]
 fn time_limit_replaces_the_thirty_seconds() {
     on_fleet(Setup::of(3), |fleet| {
         fleet.cut_off(&[0]);

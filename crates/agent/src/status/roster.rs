@@ -408,7 +408,7 @@ fn is_away(state: State) -> bool {
     matches!(state, State::Down | State::Left)
 }
 
-fn is_connected(status: &Status) -> bool {
+pub(super) fn is_connected(status: &Status) -> bool {
     status.peers.iter().any(|(_, state)| *state == PeerState::Up)
 }
 
