@@ -275,7 +275,11 @@ def test_removal_reaches_a_subscriber_that_has_begun_the_value(topic: str, state
 
 @pytest.mark.parametrize("is_command_first", [False, True])
 def test_progress_at_a_replaced_agent_is_taken_over(
-    is_command_first: bool, subscribe: Subscribe, state_dir: Path, topic: str
+    is_command_first: bool,
+    subscribe: Subscribe,
+    state_dir: Path,
+    topic: str,
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
     def by_command() -> str:
         return run(PROGRAM, "subscribe", topic, "--as=app", "--count=1", "--raw", "--timeout=60s")
@@ -285,6 +289,7 @@ def test_progress_at_a_replaced_agent_is_taken_over(
 
     former = (state_dir / "subscriptions/web1").rename(state_dir / "subscriptions/former")
     assert second() == "two"
+    assert ("the subscription app continues with its progress at former" in caplog.text) == is_command_first
     assert (former / "app.moved").exists()
     assert not (former / "app.json").exists()
 

@@ -3,7 +3,7 @@
 use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, connect},
-    secs,
+    secs, trace,
 };
 use roundelay_client::{Error, Event};
 use tokio::time::timeout;
@@ -40,6 +40,10 @@ fn read(fleet: &mut Fleet, at: usize) -> String {
 fn publish(fleet: &mut Fleet, at: usize, topic: &'static str, text: &'static str) {
     fleet.call(at, async move |client| client.publish(topic, text).await.unwrap());
     fleet.wait(secs(1));
+}
+
+fn is_traced(text: &str) -> bool {
+    trace::lines().iter().any(|line| line.contains(text))
 }
 
 fn restart_all(fleet: &mut Fleet) {
@@ -219,6 +223,7 @@ fn progress_follows_a_reader_to_the_replacement_of_its_agent() {
         let new = fleet.add_machine(false);
         fleet.start_all(&[new]);
         assert_eq!(read(fleet, new), "two");
+        assert!(is_traced("the subscription cron continues with its progress at n1"));
         assert_eq!(read(fleet, 2), "one two", "only one reader gets the former progress");
     });
 }

@@ -136,7 +136,9 @@ class Feed(Generic[T]):
         try:
             if chosen := (yield from predecessor.choose(self._link, place.candidates(), place.path)):
                 place.take_over(chosen)
-                _log.warning("%s continues with its progress at the agent %s", naming.name, chosen.agent)
+                _log.warning(
+                    "the subscription %s continues with its progress at %s", naming.name, chosen.agent
+                )
             else:
                 place.check_not_moved()
         except BaseException:

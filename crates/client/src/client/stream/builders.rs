@@ -195,6 +195,9 @@ impl Setup {
 
         let checked = subscription_name(name).map_err(Misconfigured::new)?;
         let place = Place::find(&mut link, self.state_dir.clone(), checked, subject).await?;
+        if let Some(agent) = &place.predecessor {
+            tracing::warn!(target: LOG_TARGET, "the subscription {name} continues with its progress at {agent}");
+        }
 
         // A command of this name may have left handlers that still run.
         let warn = async {
