@@ -18,6 +18,10 @@ enum Meaning {
 
 /// Moves the words after `--` to the topics, unless they are a handler.
 pub(super) fn resolve(args: &mut Subscribe) -> Result<(), Usage> {
+    if let Some(hint) = args.topic.iter().find_map(|topic| missing_separator(topic.as_str())) {
+        print_warning(&hint);
+    }
+
     let command = &args.receive.handle.command;
     let words: Vec<String> = command.iter().map(|word| word.to_string_lossy().into()).collect();
     let Some(first) = words.first() else { return Ok(()) };
@@ -38,6 +42,14 @@ pub(super) fn resolve(args: &mut Subscribe) -> Result<(), Usage> {
         args.topic.push(parsed.map_err(|why| Usage(format!("\"{}\": {why}", word.display())))?);
     }
     Ok(())
+}
+
+/// Returns a hint if a topic looks like a handler that lacks its `--`.
+fn missing_separator(topic: &str) -> Option<String> {
+    let is_script = topic.starts_with("./") && is_found(Path::new(topic));
+    is_script.then(|| {
+        format!("\"{topic}\" counts as a topic; to run it as a handler, write -- before it")
+    })
 }
 
 fn meaning(args: &Subscribe, first: &str) -> Meaning {
@@ -126,6 +138,18 @@ mod tests {
             ("--exec cat --retries 1 -- sh", "sh"),
         ] {
             assert_eq!(resolved(line), Ok((topics.into(), String::new())), "{line}");
+        }
+    }
+
+    #[test]
+    fn script_without_the_separator_stays_a_topic_and_gets_a_hint() {
+        let script = format!("./{}bin/sh", "../".repeat(40));
+        let line = format!("news {script}");
+        assert_eq!(resolved(&line), Ok((line.clone(), String::new())));
+        assert!(missing_separator(&script).unwrap().contains("write -- before it"));
+
+        for topic in ["sh", "/bin/sh", "./", "./src", "./Cargo.toml", "./missing.sh"] {
+            assert_eq!(missing_separator(topic), None, "{topic}");
         }
     }
 
