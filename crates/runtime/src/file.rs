@@ -13,6 +13,8 @@ use std::{
 pub const LOCAL_HOLDS: &str = "local-holds.json";
 /// The file of the data directory with the ids of the last ordered messages. The agent writes it.
 pub const IDS: &str = "ids";
+/// The file of the data directory with the summary of an orderly stop. The agent writes it, and its next start removes it.
+pub const LAST_STOP: &str = "last-stop";
 /// The subdirectory of the data directory with the older ordered messages. The agent writes it.
 pub const ARCHIVE: &str = "ordered-history";
 /// The extension of a damaged file that was set aside.

@@ -522,7 +522,13 @@ fn set_damaged_aside(path: &Path, what: &str, reason: &str) -> Result<()> {
 
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    OPEN_FILES.contains(&name) || REPLACED_FILES.contains(&name) || log::first_entry(name).is_some()
+    // A running node would take the removal of this file for a loss, so it is not among the replaced ones.
+    let is_temporary = name == file::LAST_STOP;
+
+    is_temporary
+        || OPEN_FILES.contains(&name)
+        || REPLACED_FILES.contains(&name)
+        || log::first_entry(name).is_some()
 }
 
 fn sync(dir: &Path) -> Result<()> {

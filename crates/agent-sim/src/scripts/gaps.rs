@@ -1,6 +1,6 @@
 //! A named subscriber hears of the messages that a restart has cost it, and of no others.
 
-use super::{OBSERVER, observed, on_fleet};
+use super::{OBSERVER, before_start, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, connect},
     secs, trace,
@@ -205,6 +205,20 @@ fn agent_does_without_a_summary_that_is_damaged_or_cannot_be_written() {
         assert!(fleet.has_printed(0, "cannot save which messages were published"));
         fleet.start_all(&[0]);
         assert_eq!(read(fleet, 0), "(unknown)");
+    });
+}
+
+#[test]
+fn restart_for_a_new_list_saves_the_summary() {
+    before_start(Setup::of(3), |fleet| {
+        fleet.start(0);
+        fleet.wait(secs(5));
+
+        // The next start would remove the file, so only a failed attempt leaves a trace.
+        std::fs::create_dir(fleet.data_dir(0).join(STOP_FILE)).unwrap();
+        fleet.add_machine(false);
+        assert!(fleet.run_until(secs(30), |_| is_traced("the list of machines has changed")));
+        assert!(is_traced("cannot save which messages were published"));
     });
 }
 

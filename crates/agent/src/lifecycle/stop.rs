@@ -233,7 +233,8 @@ impl<'a> Stop<'a> {
 
     /// Saves which messages were published. Those of a group that the agent gives up do not concern the next one.
     async fn save_summary(&mut self) {
-        if self.rejoins() {
+        // An agent that restarts for its list has no group to give up.
+        if self.rejoins() && !matches!(self.exit, Some(Exit::ListChanged)) {
             return;
         }
 

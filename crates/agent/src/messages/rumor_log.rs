@@ -21,7 +21,7 @@ pub(crate) use stored::Stored;
 use crate::{group::GroupState, message_log::follows};
 use futures_util::FutureExt as _;
 use roundelay::{
-    MemberState, MessageId, Name, Node, Rumor, Rumors, Topic,
+    MemberState, MessageId, Name, Node, Rumor, Rumors, Topic, file,
     host::thread::spawn_blocking,
     values::{Value, ValueChanges},
 };
@@ -78,7 +78,7 @@ impl RumorLog {
         let (updates, requests) = mpsc::channel(1);
         let inputs = Inputs { rumors, values: node.value_changes(), requests };
 
-        let stop_file = data_dir.map(|dir| dir.join(stop_file::NAME));
+        let stop_file = data_dir.map(|dir| dir.join(file::LAST_STOP));
         let last_stop = stop_file.as_deref().and_then(|path| stop_file::take(path, Now::read()));
 
         let stored = watch::Sender::<Stored>::default();

@@ -335,3 +335,20 @@ fn storage_errors_name_a_remedy() {
     let error = Storage::open(&file, &name("p1")).unwrap_err().to_string();
     assert!(error.contains("cannot create the data directory"), "{error}");
 }
+
+#[test]
+fn summary_of_a_stop_belongs_to_its_group_and_may_be_removed() {
+    let dir = tempdir().unwrap();
+    drop(Storage::open(dir.path(), &name("p1")).unwrap());
+    let path = dir.path().join(file::LAST_STOP);
+
+    fs::write(&path, "summary").unwrap();
+    let files = dir_check::DirCheck::new(dir.path(), false);
+    files.check().unwrap();
+    fs::remove_file(&path).unwrap();
+    files.check().unwrap();
+
+    fs::write(&path, "summary").unwrap();
+    let aside = set_group_aside(dir.path(), &name("p1")).unwrap();
+    assert!(!path.exists() && aside.join(file::LAST_STOP).exists());
+}

@@ -19,14 +19,22 @@ impl Stored {
     /// Describes the messages that are gone, and the last stop of this agent.
     pub(super) fn summary(&self, own_name: &str, now: Now) -> Summary {
         let mut publishers = self.publishers(&self.history, |stream| stream.gone.clone());
-        keep_latest(&mut publishers, PUBLISHERS_MAX);
+        let mut covered = self.continuity.covered();
+        let mut stop = self.continuity.stop_of(own_name).cloned();
+
+        // A summary that omits something must not vouch. The messages of the stop may have moved to the omitted ones.
+        if publishers.len() > PUBLISHERS_MAX {
+            keep_latest(&mut publishers, PUBLISHERS_MAX);
+            covered.clear();
+            stop = stop.map(|stop| Stop { covered: Vec::new(), ..stop });
+        }
 
         Summary {
             boot_ms: now.boot_ms,
             wall_ms: now.wall_ms,
-            covered: self.continuity.covered(),
+            covered,
             publishers,
-            stop: self.continuity.stop_of(own_name).cloned(),
+            stop,
             is_pending: !self.continuity.survey.is_over,
         }
     }
@@ -94,5 +102,34 @@ impl Stored {
             Some(Publisher { name, instance: Instance::of(instance), bounds, parts })
         };
         history.parts().into_iter().filter_map(publisher).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay::InstanceId;
+
+    #[test]
+    fn summary_that_omits_a_publisher_vouches_for_nothing() {
+        let now = Now { boot_ms: 0, wall_ms: 0 };
+        let mut log = Stored::default();
+        log.continuity.begin(InstanceId(1));
+        let covered = log.continuity.covered();
+        log.continuity.note_stop("web1", Some(Stop { covered, ..Stop::default() }));
+
+        let vouches = |log: &Stored| {
+            let summary = log.summary("web1", now);
+            assert_eq!(summary.publishers.len(), PUBLISHERS_MAX);
+            [summary.covered, summary.stop.unwrap().covered].map(|it| !it.is_empty())
+        };
+
+        for instance in 1..=PUBLISHERS_MAX as u128 {
+            log.settle(InstanceId(instance), 1, now, String::new);
+        }
+        assert_eq!(vouches(&log), [true, true]);
+
+        log.settle(InstanceId(0), 1, now, String::new);
+        assert_eq!(vouches(&log), [false, false]);
     }
 }

@@ -19,8 +19,6 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-pub(super) const NAME: &str = "last-stop";
-
 /// Writes a checksum of the summary, the identity of the file, and the summary.
 pub(super) fn save(path: &Path, stop: Stop, now: Now) -> io::Result<()> {
     let Now { boot_ms, wall_ms } = now;
