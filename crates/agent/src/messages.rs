@@ -15,7 +15,7 @@ pub(crate) mod subscribers;
 pub(crate) mod subscription;
 pub(crate) mod values;
 
-use crate::{group::GroupState, message_log::MessageLog, payloads::Payloads};
+use crate::{group::GroupState, message_log::MessageLog, options::Options, payloads::Payloads};
 use bytes::Bytes;
 use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
@@ -28,7 +28,6 @@ use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
 use rumor_log::RumorLog;
 use std::{
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -63,16 +62,16 @@ impl Messages {
         group: Arc<GroupState>,
         log: Arc<MessageLog>,
         rumors: Rumors,
-        data_dir: Option<&Path>,
+        options: &Options,
     ) -> Self {
         Self {
-            rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors, data_dir),
+            rumors: RumorLog::new(node.clone(), Arc::clone(&group), rumors, options),
             subscribers: Subscribers::default(),
             earlier_ids: EarlierIds::open(
                 node.clone(),
                 Arc::clone(&group),
                 Arc::clone(&log),
-                data_dir,
+                options.data_dir.as_deref(),
             ),
             log,
             node,

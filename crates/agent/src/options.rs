@@ -24,6 +24,8 @@ pub struct Options {
     pub needs_init: bool,
     /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
     pub is_stateless: bool,
+    /// Whether its data directory shows that the agent has been in a group.
+    pub has_run_before: bool,
     /// Whether this is a peer of `roundelay multicast`, whose page shows only the ordered messages.
     pub is_classic: bool,
     /// The `--lease` of the agent, if it has that setting.

@@ -92,13 +92,8 @@ impl AgentState {
             Arc::new(Fencing { table: table.clone(), endings: hold_file.endings.clone() });
         let acquirer = Acquirer::new(table.clone(), holds.clone(), hold_file);
 
-        let messages = Arc::new(Messages::new(
-            node.clone(),
-            group.clone(),
-            log.clone(),
-            rumors,
-            options.data_dir.as_deref(),
-        ));
+        let messages =
+            Arc::new(Messages::new(node.clone(), group.clone(), log.clone(), rumors, &options));
         let status = Arc::new(StatusSource {
             node: node.clone(),
             roster: Roster::new(node.clone(), &options.listed, options.list.clone()),

@@ -109,6 +109,36 @@ fn crash_of_the_last_agents_is_reported_once() {
 }
 
 #[test]
+fn period_with_a_crash_of_all_agents_may_be_incomplete() {
+    let warns = |fleet: &mut Fleet, at: usize, seconds: u64| {
+        fleet.call(at, async move |client| {
+            let mut stream = client.subscribe("news").since(secs(seconds)).once().await.unwrap();
+            let mut has_warned = false;
+            while let Some(event) = stream.next().await.unwrap() {
+                has_warned |= matches!(event, Event::Warning(text) if text.contains("this period"));
+            }
+            has_warned
+        })
+    };
+
+    for (setup, at) in [(Setup::of(1), 0), (Setup::of(3), 1)] {
+        on_fleet(setup, |fleet| {
+            assert!(!warns(fleet, at, 3600));
+            restart_all(fleet);
+            assert!(!warns(fleet, at, 3600));
+
+            fleet.present().into_iter().for_each(|at| fleet.kill(at));
+            fleet.start_all(&fleet.present());
+            assert!(warns(fleet, at, 3600));
+
+            restart_all(fleet);
+            fleet.wait(secs(10));
+            assert!(warns(fleet, at, 3600) && !warns(fleet, at, 5));
+        });
+    }
+}
+
+#[test]
 fn idle_subscriber_hears_of_a_crash_of_all_agents() {
     on_fleet(Setup::of(3), |fleet| {
         let subscriber = fleet.spawn(1, async {

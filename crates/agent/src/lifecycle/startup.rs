@@ -39,6 +39,7 @@ pub(super) struct Startup {
     pub(super) peers: Peers,
     /// Whether this agent has yet to find its first group.
     pub(super) is_new: bool,
+    has_run_before: bool,
     /// The `peers` of a hosted agent, with the addresses of the relays that lead to them.
     routes: Option<Peers>,
     record: Option<PathBuf>,
@@ -177,6 +178,7 @@ impl Startup {
                 && !args.dev,
             needs_init: self.decision == Decision::AwaitInit,
             is_stateless: args.is_stateless(),
+            has_run_before: self.has_run_before,
             is_classic: false,
             lease_ms: args.lease.chosen_ms(),
             relays: self.peers.list.iter().map(address).zip(relays).collect(),
@@ -215,7 +217,10 @@ impl Startup {
         assert!(peers.list.contains(&listing.own), "an agent creates only a group that it is in");
 
         let is_new = !args.observer && !knows_group;
-        Self { listing, decision, peers, is_new, routes: None, record: None }
+        let has_observed =
+            |dir: &PathBuf| args.observer && !roundelay::saved_addresses(dir).is_empty();
+        let has_run_before = knows_group || args.data_dir.as_ref().is_some_and(has_observed);
+        Self { listing, decision, peers, is_new, has_run_before, routes: None, record: None }
     }
 
     /// The addresses to join through. Those that the previous instance has passed on come first.

@@ -18,7 +18,7 @@ pub(crate) use history::{Interest, SequenceSets, Since, Undated, without};
 pub(crate) use run::Run;
 pub(crate) use stored::Stored;
 
-use crate::{group::GroupState, message_log::follows};
+use crate::{group::GroupState, message_log::follows, options::Options};
 use futures_util::FutureExt as _;
 use roundelay::{
     MemberState, MessageId, Name, Node, Rumor, Rumors, Topic, file,
@@ -28,7 +28,7 @@ use roundelay::{
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::v1::CatchUp;
 use std::{
-    path::{Path, PathBuf},
+    path::PathBuf,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -57,6 +57,7 @@ pub(crate) struct RumorLog {
     /// The file for the summary of a stop, and the other agents at that time.
     stop_file: Option<PathBuf>,
     others: OnceLock<Vec<Other>>,
+    has_run_before: bool,
 }
 
 struct Inputs {
@@ -73,8 +74,9 @@ impl RumorLog {
         node: Node,
         group: Arc<GroupState>,
         rumors: Rumors,
-        data_dir: Option<&Path>,
+        options: &Options,
     ) -> Self {
+        let data_dir = options.data_dir.as_deref();
         let (updates, requests) = mpsc::channel(1);
         let inputs = Inputs { rumors, values: node.value_changes(), requests };
 
@@ -91,13 +93,25 @@ impl RumorLog {
         });
 
         let inputs = Mutex::new(inputs);
-        Self { node, group, stored, updates, inputs, stop_file, others: OnceLock::new() }
+        Self {
+            node,
+            group,
+            stored,
+            updates,
+            inputs,
+            stop_file,
+            others: OnceLock::new(),
+            has_run_before: options.has_run_before,
+        }
     }
 
     /// Fills the log until the node stops.
     pub(crate) async fn fill(&self) {
         if let Some(own) = self.node.instance().await {
-            self.update(|stored| stored.continuity.begin(own));
+            self.update(|stored| {
+                stored.continuity.begin(own);
+                stored.continuity.note_reruns(self.has_run_before.then_some(own));
+            });
         }
 
         tokio::select! {

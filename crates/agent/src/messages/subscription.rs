@@ -66,6 +66,12 @@ pub(crate) async fn listen(
     if request.once {
         drop(log.wait_for(|it| it.has_ended || !it.awaits_first_answers()).await);
     }
+    // The other agents may know what has happened in the period.
+    let awaits_period = |it: &Stored| {
+        it.is_surveying() && is_period_unknown(request.start.as_ref(), it, Now::read())
+    };
+    drop(log.wait_for(|it| it.has_ended || !awaits_period(it)).await);
+
     let mut subscription = Subscription::new(request.clone(), &log.borrow(), Now::read())?;
 
     // The end of a call has to include the messages that only other agents remember.
@@ -218,6 +224,7 @@ impl Subscription {
             end,
         } = request;
         let wants_earlier = once || !matches!(start, None | Some(Start::Last(0)));
+        let is_unknown = is_period_unknown(start.as_ref(), log, now);
         let Beginning { mut cursor, backlog, unwanted, next, period } =
             start::find(start, once, topics.as_ref(), log, now)?;
 
@@ -226,7 +233,7 @@ impl Subscription {
         let interest = Interest { topics: topics.as_ref(), has_values: values };
         let lacks_some = |it: &Period| !log.is_whole(it.since(), interest, now.boot_ms);
         let event = v1::ListenEvent {
-            is_incomplete: wants_earlier && period.as_ref().is_some_and(lacks_some),
+            is_incomplete: is_unknown || (wants_earlier && period.as_ref().is_some_and(lacks_some)),
             end: end.as_ref().map(End::encode).unwrap_or_default(),
             ..<_>::default()
         };
@@ -542,6 +549,12 @@ impl Subscription {
         });
         *horizon = expired.take(excess).map(|(instance, _)| instance).max().max(*horizon);
     }
+}
+
+/// Whether a subscriber begins with a time since which messages may be gone without a trace.
+fn is_period_unknown(start: Option<&Start>, log: &Stored, now: Now) -> bool {
+    let Some(Start::SinceMs(age_ms)) = start else { return false };
+    log.continuity.is_broken_since(now.wall_ms.saturating_sub(*age_ms))
 }
 
 fn is_wanted(topics: Option<&Topics>, topic: &Topic) -> bool {

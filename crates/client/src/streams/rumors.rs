@@ -26,7 +26,7 @@ use tonic::Code;
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
 const INCOMPLETE: &str =
-    "messages of this period may be missing: the agent no longer stores all of them";
+    "messages of this period may be missing: they were dropped, or all agents have restarted";
 const UNKNOWN_GAP: &str = "messages may be missing: agents have restarted, and this one cannot tell which messages were published since the reader's last one";
 const KEPT: &str = "the subscriber keeps values that the agent lacks: the agent has no data directory and may have forgotten them, or version 0.1.2 has saved them without their topics; compare with `roundelay get`, and choose a new name if they are gone for good";
 

@@ -34,7 +34,7 @@ UNKNOWN_GAP = (
     "messages may be missing: agents have restarted, and this one cannot tell which messages were published "
     "since the reader's last one"
 )
-INCOMPLETE = "messages of this period may be missing: the agent no longer stores all of them"
+INCOMPLETE = "messages of this period may be missing: they were dropped, or all agents have restarted"
 
 _log = logging.getLogger("roundelay")
 

@@ -30,6 +30,8 @@ pub(crate) struct Continuity {
     covered: BTreeSet<InstanceId>,
     /// The instances for a cursor. The first is that of this agent.
     named: Vec<InstanceId>,
+    /// The oldest covered instance whose agent had run before.
+    first_rerun: Option<InstanceId>,
     /// The last stop of each agent that has answered, and of this one. None unless that was an orderly stop.
     stops: BTreeMap<String, Option<Stop>>,
     pub(crate) survey: Stage,
@@ -67,6 +69,21 @@ impl Continuity {
         // An agent that has never caught up may have met no other one. The time of the reader's start then decides.
         let is_younger = cursor.since_ms.is_some_and(|ms| oldest.0 >> START_SHIFT <= ms.into());
         is_younger || cursor.agents.iter().any(|it| self.covered.contains(it))
+    }
+
+    /// Whether agents have run since this time whose messages may be gone without a trace.
+    pub(crate) fn is_broken_since(&self, wall_ms: u64) -> bool {
+        let oldest = self.covered.first().filter(|it| Some(**it) == self.first_rerun);
+        oldest.is_some_and(|it| u128::from(wall_ms) < it.0 >> START_SHIFT)
+    }
+
+    pub(super) fn first_rerun(&self) -> Option<Instance> {
+        self.first_rerun.map(Instance::of)
+    }
+
+    /// Notes that the agents of these covered instances had run before.
+    pub(super) fn note_reruns(&mut self, instances: impl IntoIterator<Item = InstanceId>) {
+        self.first_rerun = instances.into_iter().chain(self.first_rerun).min();
     }
 
     pub(super) fn covered(&self) -> Vec<Instance> {
@@ -119,9 +136,11 @@ impl Continuity {
                 complete.extend(stops);
             }
         }
+        let reruns: Vec<_> = complete.iter().filter_map(|stop| stop.first_rerun).collect();
         let instances: Vec<_> = complete.into_iter().flat_map(instances).collect();
 
         self.cover(instances);
+        self.note_reruns(reruns.into_iter().map(Instance::id));
     }
 
     /// Returns the agents whose answers could still complete a stop.
@@ -227,6 +246,23 @@ mod tests {
             });
             assert_eq!(covers, expected, "{state}");
         }
+    }
+
+    #[test]
+    fn time_before_the_oldest_instance_is_unknown_if_its_agent_had_run_before() {
+        let started = |ms: u128| InstanceId(ms << START_SHIFT);
+        let mut continuity = Continuity::default();
+        continuity.begin(started(900));
+        assert!(!continuity.is_broken_since(0));
+
+        continuity.note_reruns([started(900)]);
+        assert!(continuity.is_broken_since(899) && !continuity.is_broken_since(900));
+
+        continuity.cover([started(500)]);
+        assert!(!continuity.is_broken_since(0));
+
+        continuity.note_reruns([started(500)]);
+        assert!(continuity.is_broken_since(499) && !continuity.is_broken_since(500));
     }
 
     #[test]

@@ -26,12 +26,13 @@ impl Stored {
         if publishers.len() > PUBLISHERS_MAX {
             keep_latest(&mut publishers, PUBLISHERS_MAX);
             covered.clear();
-            stop = stop.map(|stop| Stop { covered: Vec::new(), ..stop });
+            stop = stop.map(|stop| Stop { covered: Vec::new(), first_rerun: None, ..stop });
         }
 
         Summary {
             boot_ms: now.boot_ms,
             wall_ms: now.wall_ms,
+            first_rerun: self.continuity.first_rerun().filter(|_| !covered.is_empty()),
             covered,
             publishers,
             stop,
@@ -68,7 +69,8 @@ impl Stored {
         others.truncate(OTHERS_MAX);
 
         let covered = if is_complete { self.continuity.covered() } else { Vec::new() };
-        Stop { covered, publishers, others }
+        let first_rerun = self.continuity.first_rerun().filter(|_| is_complete);
+        Stop { covered, publishers, others, first_rerun }
     }
 
     /// Notes that these messages are gone, unless the log has them. Also learns the topics of those that it has missed.

@@ -56,6 +56,7 @@ fn try_take(path: &Path, now: Now) -> io::Result<Option<Stop>> {
     // A copy is still right about the messages that it lists.
     if let Some(stop) = summary.stop.as_mut().filter(|_| original != identity) {
         stop.covered.clear();
+        stop.first_rerun = None;
     }
     Ok(summary.stop)
 }

@@ -27,6 +27,9 @@ pub(super) struct Summary {
     /// Whether the author is still waiting for other agents.
     #[prost(bool, tag = "6")]
     pub(super) is_pending: bool,
+    /// The oldest covered instance whose agent had run before.
+    #[prost(message, optional, tag = "7")]
+    pub(super) first_rerun: Option<Instance>,
 }
 
 /// The knowledge of an instance at its end.
@@ -40,6 +43,9 @@ pub(super) struct Stop {
     pub(super) publishers: Vec<Publisher>,
     #[prost(message, repeated, tag = "3")]
     pub(super) others: Vec<Other>,
+    /// As in [`Summary`].
+    #[prost(message, optional, tag = "4")]
+    pub(super) first_rerun: Option<Instance>,
 }
 
 /// Another agent at the time of a stop. It was still running, unless one of the flags is set.

@@ -189,7 +189,7 @@ impl RumorLog {
         let mut summary = self.fetch(name, instance).await?;
         summary.date_at(Now::read().boot_ms.cast_signed());
 
-        let Summary { covered, publishers, stop, is_pending, .. } = summary;
+        let Summary { covered, publishers, stop, is_pending, first_rerun, .. } = summary;
 
         drop(self.open().await);
         let is_fetching = self.group.read(|readiness, _| readiness.progress().fetches_rumors);
@@ -201,6 +201,7 @@ impl RumorLog {
                 || (is_fetching && stored.continuity.survey.has_asked == Some(true));
             if !is_behind {
                 stored.continuity.cover(covered.into_iter().map(Instance::id));
+                stored.continuity.note_reruns(first_rerun.map(Instance::id));
                 stored.recall(publishers);
                 stored.continuity.note_stop(name.as_str(), stop);
             }
@@ -220,7 +221,10 @@ impl RumorLog {
 
         // Agents without a key cannot call each other across machines. Gossip has still brought all that this one knows.
         let Some(mut calls) = calls else {
-            return Ok(Summary { covered: vec![Instance::of(instance)], ..Summary::default() });
+            // If this agent has run before, that one may have done so, too.
+            let instance = Instance::of(instance);
+            let first_rerun = self.has_run_before.then_some(instance);
+            return Ok(Summary { covered: vec![instance], first_rerun, ..Summary::default() });
         };
         let answer = calls.summary(v1::SummaryRequest {}).await?.into_inner();
         Ok(Summary::decode(answer.summary)?)
