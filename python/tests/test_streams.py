@@ -219,7 +219,7 @@ def test_gaps_are_reported(
 
     with roundelay.subscribe("news", name="reader", once=True) as rumors:
         assert list(rumors) == []
-    assert "messages are missing: published by web1" in caplog.text
+    assert "messages are missing: published by web1 on this topic" in caplog.text
 
     with roundelay.subscribe("news", name="reader") as rumors:
         roundelay.publish("news", "after the gap")

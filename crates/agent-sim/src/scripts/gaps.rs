@@ -15,7 +15,8 @@ fn describe(event: Event<roundelay_client::Message>) -> Option<String> {
     match event {
         Event::Message(message) => Some(String::from_utf8(message.payload.into()).unwrap()),
         Event::Missed(text) if text.contains("cannot tell") => Some("(unknown)".into()),
-        Event::Missed(_) => Some("(gap)".into()),
+        Event::Missed(text) if text.contains("on this topic") => Some("(gap)".into()),
+        Event::Missed(text) => Some(text),
         _ => None,
     }
 }

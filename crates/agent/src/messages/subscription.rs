@@ -315,9 +315,8 @@ impl Subscription {
             rumors = rumors.into_iter().flat_map(v1::Rumor::into_messages).collect();
         }
 
-        let gaps = take(&mut self.gaps).0.into_iter();
         v1::ListenEvent {
-            gaps: gaps.map(|(origin, count)| v1::Gap { origin, count }).collect(),
+            gaps: take(&mut self.gaps).0.into_values().collect(),
             rumors,
             cursor: self.cursor_for_client(),
             catch_up: log.catch_up.into(),
@@ -499,7 +498,7 @@ impl Subscription {
                     return;
                 }
                 let missed = self.skip(instance, 1..sequence, log);
-                self.gaps.add(&run.first.block.origin.name, &missed);
+                self.gaps.add(&run.first.block.origin.name, &missed, false);
             }
 
             let Some(handled) = self.examine(run, log) else { return };

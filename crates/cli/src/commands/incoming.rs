@@ -220,7 +220,7 @@ impl<'a> Command<'a> {
                 None => consumer.print().await?,
             }
 
-            let reason = "messages may be missing, as reported above; the output has all others";
+            let reason = "a gap was reported above; the output has all other messages";
             anyhow::ensure!(!(self.has_end() && consumer.coverage == Coverage::Incomplete), reason);
             Ok(())
         });

@@ -244,7 +244,7 @@ fn add_values(
     rumors
 }
 
-fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
+fn gap_notice(v1::Gap { origin, count, is_on_topic }: &v1::Gap, is_fifo: bool) -> Item {
     if origin.is_empty() {
         return missed(UNKNOWN_GAP);
     }
@@ -253,6 +253,12 @@ fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
         1 => "1 message is missing".to_owned(),
         _ => format!("up to {count} messages are missing"),
     };
+    if *is_on_topic {
+        return missed(format!(
+            "{what}: published by {origin} on this topic, and no longer stored"
+        ));
+    }
+
     let text =
         format!("{what}: published by {origin} on this or another topic, and no longer stored");
 

@@ -29,7 +29,7 @@ KEPT = (
     "the subscriber keeps %d values that its agent lacks: the agent may only have forgotten them, or "
     "version 0.1.2 has saved them without their topics; compare them with values()"
 )
-MISSING = "up to %d messages are missing: published by %s on this or another topic, and no longer stored"
+MISSING = "up to %d messages are missing: published by %s on %s topic, and no longer stored"
 UNKNOWN_GAP = (
     "messages may be missing: agents have restarted, and this one cannot tell which messages were published "
     "since the reader's last one"
@@ -208,7 +208,7 @@ class Rumors:
     def _note_gap(self, gap: _api.Proto) -> None:
         # No further message may come that could carry the number.
         if gap.origin:
-            _log.warning(MISSING, gap.count, gap.origin)
+            _log.warning(MISSING, gap.count, gap.origin, "this" if gap.is_on_topic else "this or another")
         else:
             _log.warning(UNKNOWN_GAP)
         self._missed += gap.count

@@ -123,6 +123,13 @@ impl History {
         found
     }
 
+    /// Whether the topic of any of these gone messages of an instance is unknown.
+    pub(super) fn lacks_topics(&self, instance: InstanceId, sequences: &[Range<u64>]) -> bool {
+        let vague = [&self.messages.any_topic, &self.values.any_topic, &self.undated];
+        let mut losses = vague.into_iter().filter_map(|losses| losses.0.get(&instance));
+        losses.any(|loss| sequences.iter().any(|range| loss.sequences.overlaps(range)))
+    }
+
     /// Describes the losses of each instance for a summary.
     pub(super) fn parts(&self) -> BTreeMap<InstanceId, Vec<Part>> {
         let messages = self.messages.iter().map(|it| (it, Part::default()));

@@ -219,6 +219,11 @@ impl Stored {
         lost
     }
 
+    /// Whether the log knows the topics of all these gone messages.
+    pub(crate) fn knows_topics(&self, instance: InstanceId, sequences: &[Range<u64>]) -> bool {
+        !self.history.lacks_topics(instance, sequences)
+    }
+
     /// Whether the log has all messages for a reader since its beginning, as far as the agent knows of them.
     pub(crate) fn is_whole(&self, since: Since<'_>, interest: Interest<'_>, now_ms: u64) -> bool {
         let lacks = |undated| !self.lost(since, interest, undated).is_empty();

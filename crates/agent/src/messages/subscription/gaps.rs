@@ -6,12 +6,12 @@ use crate::messages::rumor_log::{
 };
 use bytes::Bytes;
 use roundelay::InstanceId;
-use roundelay_client::api::cursor::Cursor;
+use roundelay_client::api::{cursor::Cursor, v1};
 use std::{collections::BTreeMap, ops::Range};
 
-/// The number of missing sequence numbers, by the name of their origin. An empty name stands for an unknown loss.
+/// The missing messages, by the name of their origin. An empty name stands for an unknown loss.
 #[derive(Default)]
-pub(super) struct Gaps(pub(super) BTreeMap<String, u64>);
+pub(super) struct Gaps(pub(super) BTreeMap<String, v1::Gap>);
 
 /// The gaps of a subscription that has begun while its agent catches up.
 ///
@@ -30,15 +30,17 @@ impl Withheld {
 }
 
 impl Gaps {
-    pub(super) fn add(&mut self, origin: &str, missed: &[Range<u64>]) {
+    pub(super) fn add(&mut self, origin: &str, missed: &[Range<u64>], is_on_topic: bool) {
         let count: u64 = missed.iter().map(|range| range.end - range.start).sum();
-        self.add_count(origin, count);
+        self.add_count(origin, count, is_on_topic);
     }
 
-    fn add_count(&mut self, origin: &str, count: u64) {
+    fn add_count(&mut self, origin: &str, count: u64, is_on_topic: bool) {
         if count > 0 {
-            let sum = self.0.entry(origin.to_owned()).or_default();
-            *sum = sum.saturating_add(count);
+            let empty = || v1::Gap { origin: origin.to_owned(), count: 0, is_on_topic: true };
+            let gap = self.0.entry(origin.to_owned()).or_insert_with(empty);
+            gap.count = gap.count.saturating_add(count);
+            gap.is_on_topic &= is_on_topic;
         }
     }
 }
@@ -65,7 +67,7 @@ impl Subscription {
         let is_due =
             log.continuity.survey.is_over || self.end.is_some() || !self.event.rumors.is_empty();
         if self.is_uncovered && is_due {
-            self.gaps.add_count("", 1);
+            self.gaps.add_count("", 1, false);
             self.is_uncovered = false;
         }
 
@@ -127,11 +129,12 @@ impl Subscription {
 
     fn note_gap(&mut self, instance: InstanceId, missed: Vec<Range<u64>>, log: &Stored) {
         let origin = &log.streams[&instance].origin.name;
+        let is_on_topic = log.knows_topics(instance, &missed);
         if let Some(withheld) = &mut self.withheld {
-            withheld.gaps.add(origin, &missed);
+            withheld.gaps.add(origin, &missed, is_on_topic);
             withheld.sequences.extend(missed.into_iter().map(|range| (instance, range)));
         } else {
-            self.gaps.add(origin, &missed);
+            self.gaps.add(origin, &missed, is_on_topic);
         }
     }
 
@@ -179,8 +182,8 @@ impl Subscription {
     }
 
     fn report(&mut self, withheld: Withheld) {
-        for (origin, count) in withheld.gaps.0 {
-            self.gaps.add_count(&origin, count);
+        for gap in withheld.gaps.0.into_values() {
+            self.gaps.add_count(&gap.origin, gap.count, gap.is_on_topic);
         }
     }
 }

@@ -86,6 +86,19 @@ fn expired_and_lost_rumors_are_reported_once() {
 }
 
 #[test]
+fn gap_says_whether_it_is_known_to_be_on_the_topic() {
+    let away = subscribe(&log_of(&[]), None, 0);
+    let is_on_topic = |log: &Stored| resume(log, &away).step(log, 0).unwrap().gaps[0].is_on_topic;
+
+    let mut log = log_of(&[1]);
+    log.expire(TWO_DAYS);
+    assert!(is_on_topic(&log));
+
+    log.settle(InstanceId(1), 2, at(0), String::new);
+    assert!(!is_on_topic(&log));
+}
+
+#[test]
 fn log_holds_two_of_the_largest_rumors() {
     let mut log = Stored::default();
     let mut slow = subscribe(&log, None, 0);

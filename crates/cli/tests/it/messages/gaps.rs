@@ -53,7 +53,7 @@ fn reader_with_an_end_fails_after_a_gap_in_the_middle() {
     group.spawn(0, "publish log").pipe(&numbers(6)).ok();
 
     group.dir.write("go", "");
-    reader.finish().reports(1, "messages may be missing");
+    reader.finish().reports(1, "a gap was reported above");
 }
 
 #[test]

@@ -235,7 +235,7 @@ impl Clients {
 
         while let Some(event) = events.message().await? {
             let mut ledger = self.ledger.borrow_mut();
-            for v1::Gap { origin, count } in event.gaps {
+            for v1::Gap { origin, count, .. } in event.gaps {
                 ledger.note_fault(format!("a subscriber has missed {count} rumors of {origin}"));
             }
             for rumor in event.rumors.iter().filter(|rumor| rumor.topic == TOPIC) {
