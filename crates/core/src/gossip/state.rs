@@ -115,7 +115,7 @@ impl Gossip {
         self.shared.store.named().find(|origin| origin.life == instance)
     }
 
-    /// The end of the longest run of a stream, from this number on, for which one linked neighbour has sent receipts.
+    /// The number after the consecutive rumors from `first` on that the receipts of one linked neighbour list.
     pub fn receipt_end(&self, origin: Origin, first: u64) -> u64 {
         let streams = self.shared.neighbors.active().filter_map(|(_, it)| it.receipt(origin));
         let spans = streams.map(|has| has.span(first)).filter(|(has_first, _)| *has_first);
