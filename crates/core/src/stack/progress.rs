@@ -27,7 +27,7 @@ pub struct Progress {
     pub is_isolated: bool,
     /// Since when it lacks a value that a neighbour has listed.
     pub lacks_since: Option<Time>,
-    /// Whether it lacks a value that a former neighbour has listed (K9).
+    /// Whether it lacks a value that a former neighbour has listed (K9), or one that may be confirmed (K15).
     pub misses_values: bool,
     /// A number that grows with each change of its values.
     pub changes: u64,

@@ -150,9 +150,9 @@ impl Values {
         self.peers.values().filter_map(|peer| peer.lacks_since).min()
     }
 
-    /// Whether this node lacks a value that a former neighbour has listed (K9).
+    /// Whether this node lacks a value that a former neighbour has listed (K9), or one that may be confirmed (K15).
     pub(crate) fn misses_values(&self) -> bool {
-        !self.missing.is_empty()
+        !self.missing.is_empty() || self.has_open_batch()
     }
 
     pub(crate) fn has_only_copy(&self) -> bool {

@@ -190,6 +190,20 @@ fn levelling_does_not_wait_for_a_missing_value_of_the_latest_batch() {
 }
 
 #[test]
+fn values_are_not_current_until_the_last_batch_is_complete() {
+    let mut node = loaded(Vec::new());
+    let round = Round { view: 1, number: 2 };
+    node.command(Command::Restore(Batch { group: 1, round, values: small_values(1) }));
+
+    install(&mut node, 2, 3);
+    assert!(node.machine.misses_values());
+
+    install(&mut node, 3, 1);
+    assert_eq!(all(&node.machine), small_values(1));
+    assert!(!node.machine.misses_values());
+}
+
+#[test]
 fn prefix_finds_its_topics_from_any_page() {
     let names = ["default", "a", "d", "de", "default ", "default/x", "df", "e"];
     let value = |text| {
