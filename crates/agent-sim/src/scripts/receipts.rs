@@ -139,9 +139,9 @@ fn only_member_expects_its_observer_after_a_restart() {
     let restart = |fleet: &mut Fleet, is_orderly: bool| {
         fleet.wait(secs(1));
         if is_orderly {
-            fleet.stop(&[0])
+            fleet.stop(&[0]);
         } else {
-            fleet.kill(0)
+            fleet.kill(0);
         }
         fleet.start_all(&[0]);
     };

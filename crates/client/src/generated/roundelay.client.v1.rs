@@ -958,6 +958,9 @@ pub struct StatusResponse {
     /// Not set if the agent stores no ordered message. An observer reports that of its member.
     #[prost(message, optional, tag = "50")]
     pub history: ::core::option::Option<History>,
+    /// Whether no other agent is connected to this one.
+    #[prost(bool, tag = "51")]
+    pub is_alone: bool,
 }
 /// The ordered messages that an agent stores.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -971,6 +974,9 @@ pub struct History {
     /// Whether the disk is nearly full, so that the agent keeps less than its settings allow.
     #[prost(bool, tag = "3")]
     pub lacks_room: bool,
+    /// While the agent waits to leave: the number of its positions that no remaining member has yet.
+    #[prost(uint64, tag = "4")]
+    pub untaken: u64,
 }
 /// How the majority stands, in words for people. The words may change in any release.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1679,6 +1685,9 @@ pub struct Gap {
     /// Upper limit of their number: messages on other topics may count, and a large message counts once per 60 KiB.
     #[prost(uint64, tag = "2")]
     pub count: u64,
+    /// Whether the agent knows that messages on the subscriber's topics are among them.
+    #[prost(bool, tag = "3")]
+    pub is_on_topic: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendRequest {
@@ -1947,6 +1956,9 @@ pub struct ListLogResponse {
     /// Whether the member is about to leave for good.
     #[prost(bool, tag = "3")]
     pub is_leaving: bool,
+    /// Whether the member reads older messages at another one, or pauses after such a read.
+    #[prost(bool, tag = "4")]
+    pub is_fetching: bool,
 }
 /// Consecutive positions that a member stores.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1977,7 +1989,7 @@ pub struct ReadLogRequest {
     pub bytes_max: u32,
 }
 /// Consecutive blocks from the first position on, or one Missed if the member lacks that position. The files in the
-/// directory "history" have this format, too.
+/// directory "ordered-history" have this format, too.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogBatch {
     #[prost(message, repeated, tag = "1")]
