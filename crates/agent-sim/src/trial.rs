@@ -129,7 +129,14 @@ impl Trial {
 
     fn require_progress(&mut self) -> bool {
         let judge = Rc::clone(&self.fleet.judge);
-        let probes = self.spawn_on(&self.fleet.present(), Workload::await_progress);
+        let machines = self.fleet.present();
+
+        // The last machine of a fleet may wait for the receipt of an agent that is gone for good.
+        let probes = if machines.len() > 1 {
+            self.spawn_on(&machines, Workload::await_progress_and_receipt)
+        } else {
+            self.spawn_on(&machines, Workload::await_progress)
+        };
         let end = trace::now() + PROGRESS_MAX;
 
         while trace::now() < end {
@@ -146,7 +153,7 @@ impl Trial {
         }
 
         let mut waiting = Vec::new();
-        for (at, probe) in self.fleet.present().into_iter().zip(probes) {
+        for (at, probe) in machines.into_iter().zip(probes) {
             if probe.is_running() {
                 // The findings are for the trace.
                 drop(self.fleet.doctor(at));
@@ -234,6 +241,20 @@ mod tests {
         let _blocker = trial.fleet.hold(0, "counter");
 
         assert!(!trial.recover());
+        trial.fleet.judge.expect_violation("no progress on n0");
+    }
+
+    #[test]
+    fn group_that_confirms_no_published_message_fails() {
+        let setup = Setup { observers: 1, has_records: false, ..Setup::of(1) };
+        let mut trial = Trial::new(setup, Dice::new(0));
+
+        // The only member needs its observer for nothing but a receipt.
+        trial.fleet.isolate(1);
+        trial.require_majority();
+        assert!(!trial.fleet.judge.has_failed());
+
+        assert!(!trial.require_progress());
         trial.fleet.judge.expect_violation("no progress on n0");
     }
 

@@ -85,14 +85,15 @@ impl Workload {
 
     /// Returns once an ordered message, a lock and a job have worked on this machine.
     pub(crate) async fn await_progress(self: Rc<Self>, machine: String, dice: Dice) {
+        self.use_majority(&mut User::connect(machine, self.setup, dice).await).await;
+    }
+
+    /// Like [`Self::await_progress`], and another agent also has to confirm a published message.
+    pub(crate) async fn await_progress_and_receipt(self: Rc<Self>, machine: String, dice: Dice) {
         let mut user = User::connect(machine, self.setup, dice).await;
-        while self.order.send_new(&mut user).await.is_none() {
-            user.pause().await;
-        }
-        while !self.locks.count(&mut user).await {
-            user.pause().await;
-        }
-        while self.setup.has_records && !self.jobs.run_new(&mut user).await {
+        self.use_majority(&mut user).await;
+
+        while !self.published.publish_new(&mut user).await {
             user.pause().await;
         }
     }
@@ -132,6 +133,19 @@ impl Workload {
     /// Checks that the calls on values are linearizable. That needs no audit.
     pub(crate) fn check_histories(&self) {
         self.registers.check();
+    }
+
+    /// Repeats each kind of call that needs a majority until it succeeds.
+    async fn use_majority(&self, user: &mut User) {
+        while self.order.send_new(user).await.is_none() {
+            user.pause().await;
+        }
+        while !self.locks.count(user).await {
+            user.pause().await;
+        }
+        while self.setup.has_records && !self.jobs.run_new(user).await {
+            user.pause().await;
+        }
     }
 
     /// Starts a program with a client of its own, which repeats `work` with pauses.

@@ -108,7 +108,22 @@ impl Gossip {
             Kind::Value => client.call(|it| it.set(&topic, index.to_string())).await,
         };
 
-        self.writes.borrow_mut()[index].answer = Answer::of(&topic, &written.map(drop));
+        self.note_answer(index, &written.map(drop));
+    }
+
+    /// Publishes a message as a default `publish` does, and returns whether it is confirmed.
+    pub(super) async fn publish_new(&self, user: &mut User) -> bool {
+        let index = self.begin(&user.machine);
+        let topic = self.topic(index);
+
+        let client = user.limited(&self.judge);
+        let published = client.call(|it| it.publish(&topic, index.to_string())).await.map(drop);
+        self.note_answer(index, &published);
+        published.is_ok()
+    }
+
+    fn note_answer(&self, index: usize, written: &Result<(), Error>) {
+        self.writes.borrow_mut()[index].answer = Answer::of(&self.topic(index), written);
         self.check_refusal(index);
     }
 
