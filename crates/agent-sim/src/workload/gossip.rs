@@ -187,7 +187,7 @@ impl Gossip {
 
     /// Checks that messages of the agent which a notice names can be gone, and returns that agent.
     fn check_missed(&self, notice: &str) -> String {
-        let origin = notice.split(' ').skip_while(|word| *word != "by").nth(1).unwrap_or_default();
+        let origin = origin_of(notice);
 
         let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
 
@@ -452,6 +452,11 @@ impl Gossip {
     pub(super) fn pattern(&self) -> String {
         format!("{:?}/*", self.kind)
     }
+}
+
+/// Returns the agent whose messages a notice reports as missing. An empty name stands for all.
+fn origin_of(notice: &str) -> &str {
+    notice.split(' ').skip_while(|word| *word != "by").nth(1).unwrap_or_default()
 }
 
 mod tests;
