@@ -24,6 +24,8 @@ const AUDIT_MIN: Duration = secs(3);
 const CLIENT_DELAY: Duration = secs(1);
 /// Fewer messages than this cannot fill a tiny store, even together with the values of the same time.
 const TINY_STORE_MIN: usize = 50;
+/// An agent that has just started waits at least this long for the answers of the others, even on the fastest clock.
+const SURVEY_MIN: Duration = secs(4);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -170,7 +172,7 @@ impl Gossip {
             let Subscription { missed, seen, .. } = &mut *subscription.borrow_mut();
             match event {
                 Event::Missed(text) => {
-                    missed.insert(self.check_missed(&text), trace::now());
+                    missed.insert(self.check_missed(&user.machine, &text), trace::now());
                 }
                 // The group has lost the value, which the audit judges.
                 Event::Message(message) if message.removed => _ = seen.remove(&message.topic),
@@ -186,7 +188,7 @@ impl Gossip {
     }
 
     /// Checks that messages of the agent which a notice names can be gone, and returns that agent.
-    fn check_missed(&self, notice: &str) -> String {
+    fn check_missed(&self, machine: &str, notice: &str) -> String {
         let origin = origin_of(notice);
 
         let ended = self.judge.machines(&[Fact::Stopped, Fact::Crashed]);
@@ -195,9 +197,10 @@ impl Gossip {
             // An agent that restarts alone learns from the others that nothing is missing.
             let is_impaired =
                 self.judge.round().iter().any(|it| matches!(it.fact, Fact::Impaired(_)));
-            if ended.len() > 1
-                || (!ended.is_empty() && (is_impaired || self.judge.has(Fact::HalfAway)))
-            {
+            let may_lack_answers = ended.len() > 1 || is_impaired || self.judge.has(Fact::HalfAway);
+
+            // Only a new instance of its own agent can be unable to vouch for the cursor of a subscriber.
+            if ended.contains(machine) && may_lack_answers && !self.is_just_after_orderly_stops() {
                 self.judge.count("unknown gap of a subscriber after a restart");
             } else {
                 self.judge.fail(notice);
@@ -210,6 +213,32 @@ impl Gossip {
             self.judge.fail_unless(ended.contains(origin).then_some(Excuse::OnlyCopyLost), notice);
         }
         origin.into()
+    }
+
+    /// Whether this round has had no fault but one orderly stop per agent, and each restart is recent.
+    ///
+    /// So early, an agent reports an unknown gap only after all agents that it waits for have answered. Each of them has
+    /// kept running or has the summary of its stop, so nothing is unknown. Later, the agent may have given up waiting.
+    fn is_just_after_orderly_stops(&self) -> bool {
+        use Fact::{
+            AskedToLeave, AskedToStop, Crashed, Forced, Impaired, LostData, Started, Stopped,
+        };
+
+        let mut steps = BTreeMap::<String, Vec<Fact>>::new();
+        for entry in self.judge.round() {
+            match entry.fact {
+                Crashed | Impaired(_) | LostData | AskedToLeave | Forced => return false,
+                Started if trace::now() >= entry.time + SURVEY_MIN => return false,
+                AskedToStop | Stopped | Started => {
+                    steps.entry(entry.machine).or_default().push(entry.fact);
+                }
+                _ => {}
+            }
+        }
+
+        // An agent that stops again before it has found the others has lost the link to its earlier runs.
+        let are_orderly = steps.values().all(|it| [AskedToStop, Stopped, Started].starts_with(it));
+        are_orderly && self.setup.has_key && self.setup.has_disks()
     }
 
     /// Whether all agents have ended after a write, so that its subscribers have to get it or hear of a gap.

@@ -7,6 +7,8 @@ use crate::{
 };
 use std::time::UNIX_EPOCH;
 
+const UNKNOWN_GAP: &str = "messages may be missing";
+
 /// Returns the checks with one message, which `n0` has published.
 fn published() -> Gossip {
     let gossip = Gossip::new(Judge::of_three(), Kind::Message, Setup::of(3));
@@ -54,9 +56,9 @@ fn missed_message_of_a_running_agent_fails() {
     let gossip = published();
     gossip.judge.record("n1", Fact::Crashed);
 
-    gossip.check_missed("1 message is missing: published by n1 on this topic");
+    gossip.check_missed("n2", "1 message is missing: published by n1 on this topic");
     gossip.judge.expect_excuses(&[Excuse::OnlyCopyLost]);
-    gossip.check_missed("1 message is missing: published by n0 on this topic");
+    gossip.check_missed("n2", "1 message is missing: published by n0 on this topic");
     gossip.judge.expect_violation("published by n0");
 }
 
@@ -65,8 +67,45 @@ fn unknown_gap_after_a_single_restart_fails() {
     let gossip = published();
     gossip.judge.record("n1", Fact::Crashed);
 
-    gossip.check_missed("messages may be missing");
-    gossip.judge.expect_violation("messages may be missing");
+    gossip.check_missed("n1", UNKNOWN_GAP);
+    gossip.judge.expect_violation(UNKNOWN_GAP);
+}
+
+#[test]
+fn unknown_gap_at_an_agent_that_has_kept_running_fails() {
+    let gossip = published();
+    gossip.judge.record("n0", Fact::Crashed);
+    gossip.judge.record("n1", Fact::Crashed);
+
+    gossip.check_missed("n1", UNKNOWN_GAP);
+    gossip.judge.expect_excuses(&[]);
+    gossip.check_missed("n2", UNKNOWN_GAP);
+    gossip.judge.expect_violation(UNKNOWN_GAP);
+}
+
+#[test]
+fn unknown_gap_just_after_an_orderly_restart_of_all_fails() {
+    let restart = [Fact::AskedToStop, Fact::Stopped, Fact::Started];
+    let judge_notice = |setup: Setup, facts: &[Fact], delay: Duration| {
+        let gossip = Gossip::new(Judge::of_three(), Kind::Message, setup);
+        for fact in facts {
+            for machine in ["n0", "n1", "n2"] {
+                gossip.judge.record(machine, *fact);
+            }
+        }
+
+        trace::advance(delay);
+        gossip.check_missed("n0", UNKNOWN_GAP);
+        gossip.judge
+    };
+
+    let setup = Setup::of(3);
+    judge_notice(setup, &restart, secs(1)).expect_violation(UNKNOWN_GAP);
+
+    judge_notice(setup, &restart, secs(5)).expect_excuses(&[]);
+    judge_notice(setup, &restart.repeat(2), secs(1)).expect_excuses(&[]);
+    judge_notice(setup, &[Fact::Crashed, Fact::Started], secs(1)).expect_excuses(&[]);
+    judge_notice(Setup { has_key: false, ..setup }, &restart, secs(1)).expect_excuses(&[]);
 }
 
 #[test]
