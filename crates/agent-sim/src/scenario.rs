@@ -71,7 +71,13 @@ struct Scenario {
 /// Runs one or two rounds of up to four faults, which overlap. Some fleets begin with a round of starved machines.
 pub(crate) fn run(seed: u64, plant: Option<Plant>) -> Outcome {
     let mut dice = Dice::new(seed);
-    let trial = Trial::new(Setup { plant, ..Setup::draw(&mut dice) }, dice.fork());
+    let setup = Setup::draw(&mut dice);
+
+    // Named readers write a file for each message, so only every third seed has them. A short sweep can rely on that.
+    let machine = (seed / 3) as usize % (setup.machines + setup.observers);
+    let named_readers = seed.is_multiple_of(3).then_some(machine);
+
+    let trial = Trial::new(Setup { named_readers, plant, ..setup }, dice.fork());
     let mut scenario = Scenario { trial, dice };
 
     if scenario.maybe_starve() && scenario.round() && scenario.dice.one_in(2) {

@@ -18,7 +18,7 @@ use std::{
 
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 /// The kinds of answers that the workload checks.
-const CHECKS: usize = 19;
+const CHECKS: usize = 21;
 /// Each budget has room for this many more runs, because a small sweep varies by chance.
 const SPARE_RUNS: usize = 2;
 

@@ -7,7 +7,7 @@ use crate::{
     fleet::{Fleet, List, Program, STOP_MAX, Setup},
     judge::{Excuse, Fact},
     secs, trace,
-    workload::Workload,
+    workload::{Home, Workload},
 };
 use roundelay_client::api::v1;
 use std::{collections::BTreeMap, convert::Infallible, rc::Rc, time::Duration};
@@ -28,7 +28,11 @@ impl Trial {
     /// Starts all machines, and waits until they work.
     pub(crate) fn new(setup: Setup, mut dice: Dice) -> Self {
         let fleet = Fleet::new(setup, dice.fork());
-        let workload = Rc::new(Workload::new(setup, &fleet.judge));
+        let home = setup.named_readers.map(|at| Home {
+            machine: fleet.name(at).into(),
+            dir: fleet.data_dir(at).with_file_name("state"),
+        });
+        let workload = Rc::new(Workload::new(setup, &fleet.judge, home));
         let mut trial = Self { fleet, workload, clients: BTreeMap::new(), dice };
 
         trial.recover();

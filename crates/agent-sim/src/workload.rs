@@ -7,15 +7,19 @@ mod gossip;
 mod jobs;
 mod limited;
 mod locks;
+mod named;
 mod order;
 mod registers;
 mod user;
 
-use crate::{dice::Dice, fleet::Setup, judge::Judge};
+pub(crate) use named::Home;
+
+use crate::{dice::Dice, fleet::Setup, judge::Judge, trace};
 use detached::Detached;
 use gossip::{Gossip, Kind};
 use jobs::Jobs;
 use locks::Locks;
+use named::NamedReader;
 use order::Order;
 use registers::Registers;
 use std::{convert::Infallible, future::pending, rc::Rc};
@@ -32,10 +36,11 @@ pub(crate) struct Workload {
     published: Gossip,
     values: Gossip,
     registers: Registers,
+    home: Option<Home>,
 }
 
 impl Workload {
-    pub(crate) fn new(setup: Setup, judge: &Rc<Judge>) -> Self {
+    pub(crate) fn new(setup: Setup, judge: &Rc<Judge>, home: Option<Home>) -> Self {
         Self {
             setup,
             judge: Rc::clone(judge),
@@ -46,6 +51,7 @@ impl Workload {
             published: Gossip::new(Rc::clone(judge), Kind::Message, setup),
             values: Gossip::new(Rc::clone(judge), Kind::Value, setup),
             registers: Registers::new(Rc::clone(judge), setup.plant),
+            home,
         }
     }
 
@@ -74,6 +80,12 @@ impl Workload {
             self.repeat(&machine, dice, async |all, user| {
                 backlog::read_slowly(&all.judge, user, &all.published.pattern()).await
             });
+        }
+
+        // These come last, so that they do not change what the other programs draw.
+        if let Some(home) = self.home_on(&machine) {
+            self.start_named(home, dice, |all| &all.order);
+            self.start_named(home, dice, |all| &all.published);
         }
         pending().await
     }
@@ -113,12 +125,20 @@ impl Workload {
             }
         };
 
+        let began = trace::now();
         tokio::join!(
             self.order.audit(&user),
             self.published.audit(&user),
             self.values.audit(&user),
             registers
         );
+
+        if self.home_on(&user.machine).is_some() {
+            tokio::join!(
+                self.order.audit_named(),
+                self.published.audit_named(&user.machine, began)
+            );
+        }
     }
 
     /// Runs the checks that need the whole history of a round.
@@ -165,5 +185,28 @@ impl Workload {
                 user.pause().await;
             }
         });
+    }
+
+    /// Starts a named reader. It has pauses of its own, because those of a large fleet would leave it ever further behind.
+    fn start_named<R: NamedReader + 'static>(
+        self: &Rc<Self>,
+        home: &Home,
+        dice: &mut Dice,
+        reader: fn(&Self) -> &R,
+    ) {
+        let all = Rc::clone(self);
+        let dir = home.dir.join(R::NAME);
+        let connecting = User::connect(home.machine.clone(), self.setup, dice.fork());
+
+        spawn_local(async move {
+            let mut user = connecting.await;
+            loop {
+                named::read(reader(&all), &mut user, &dir).await;
+            }
+        });
+    }
+
+    fn home_on(&self, machine: &str) -> Option<&Home> {
+        self.home.as_ref().filter(|home| home.machine == machine)
     }
 }

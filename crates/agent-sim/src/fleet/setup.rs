@@ -54,6 +54,8 @@ pub(crate) struct Setup {
     pub(crate) has_wrong_clocks: bool,
     /// Whether the clients set values and run jobs. An agent waits for those when it stops, which can hide other faults.
     pub(crate) has_records: bool,
+    /// The machine that also runs a named subscriber and a named reader of ordered messages.
+    pub(crate) named_readers: Option<usize>,
     pub(crate) latency: Duration,
     pub(crate) disk_delay: Duration,
     pub(crate) limits: Limits,
@@ -72,6 +74,7 @@ impl Setup {
             has_key: true,
             has_wrong_clocks: false,
             has_records: true,
+            named_readers: None,
             latency: Duration::ZERO,
             disk_delay: millis(5),
             limits: Limits::default(),
@@ -98,6 +101,7 @@ impl Setup {
             has_records: !dice.one_in(3),
             limits: draw_limits(dice),
             drops_stopped: dice.one_in(2),
+            named_readers: None,
             plant: None,
         }
     }

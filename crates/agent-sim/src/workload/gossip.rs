@@ -1,5 +1,7 @@
 //! Confirmed values and published messages reach every machine, once. Refused ones reach none.
 
+mod named;
+
 use super::user::{Answer, User, index_of};
 use crate::{
     fleet::{Setup, calls},
@@ -41,6 +43,7 @@ pub(super) struct Gossip {
     writes: RefCell<Vec<Write>>,
     /// The open subscription of each machine.
     subscriptions: RefCell<BTreeMap<String, Weak<RefCell<Subscription>>>>,
+    named: RefCell<named::Progress>,
 }
 
 struct Subscription {
@@ -70,7 +73,14 @@ struct Write {
 
 impl Gossip {
     pub(super) fn new(judge: Rc<Judge>, kind: Kind, setup: Setup) -> Self {
-        Self { judge, kind, setup, writes: RefCell::default(), subscriptions: RefCell::default() }
+        Self {
+            judge,
+            kind,
+            setup,
+            writes: RefCell::default(),
+            subscriptions: RefCell::default(),
+            named: RefCell::default(),
+        }
     }
 
     /// Returns the index of a new write.

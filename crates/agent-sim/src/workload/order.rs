@@ -1,5 +1,7 @@
 //! All readers get the same messages at the same positions: each confirmed one once, and no refused one.
 
+mod named;
+
 use super::user::{Answer, User, index_of};
 use crate::{
     fleet::{Setup, calls},
@@ -9,7 +11,7 @@ use crate::{
 use futures_util::stream;
 use roundelay_client::{Client, Error, Event, api::v1};
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
     ops::Range,
     rc::Rc,
@@ -32,6 +34,7 @@ pub(super) struct Order {
     skipped: RefCell<Vec<(String, Range<u64>)>>,
     /// The last position before each announced loss.
     losses: RefCell<BTreeSet<u64>>,
+    named: Cell<named::Progress>,
 }
 
 #[derive(Clone)]
@@ -56,6 +59,7 @@ impl Order {
             positions: RefCell::default(),
             skipped: RefCell::default(),
             losses: RefCell::default(),
+            named: Cell::new(named::Progress::NEW),
         }
     }
 
