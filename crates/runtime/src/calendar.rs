@@ -38,8 +38,8 @@ pub struct CalendarError(String);
 
 /// A cron expression in a time zone.
 ///
-/// A time that summer time skips takes place at the end of the jump, and one that it repeats takes place once. An
-/// expression for every hour keeps its pace instead.
+/// A time that summer time skips takes place at the end of the jump, and one that it repeats takes place once. If the
+/// minute or the hour begins with a star, the expression matches whatever the clock shows instead, as in Debian's cron.
 #[derive(Clone, Debug)]
 pub struct Calendar {
     schedule: Schedule,

@@ -99,15 +99,15 @@ fn to_cron(fields: &[&str]) -> Option<Cron> {
     let shorten = |text: String, name: &str| text.replace(name, &name[..3]);
     let text = DAYS.into_iter().chain(MONTHS).fold(fields.join(" ").to_lowercase(), shorten);
 
-    let (is_hourly, needs_both_days) = match *fields {
-        // In a crontab, a day matches either field, unless one of them begins with a star.
-        [.., hour, day, _, weekday] => {
-            (["*", "*/1", "0-23"].contains(&hour), day.starts_with('*') || weekday.starts_with('*'))
-        }
+    // Cron looks only at the first character of a field. A day matches either of its fields, unless one has a star.
+    let has_star = |pair: [&str; 2]| pair.iter().any(|field| field.starts_with('*'));
+    let (follows_clock, needs_both_days) = match *fields {
+        [.., minute, hour, day, _, weekday] => (has_star([minute, hour]), has_star([day, weekday])),
         _ => (text == "@hourly", false),
     };
 
-    let summer_time = if is_hourly { FixedTimeRule::SingleValue } else { FixedTimeRule::All };
+    // With `SingleValue`, no expression that has such a star counts as a fixed time.
+    let summer_time = if follows_clock { FixedTimeRule::SingleValue } else { FixedTimeRule::All };
     let parser = CronParser::builder()
         .year(Year::Disallowed)
         .sloppy_ranges(true)

@@ -12,7 +12,7 @@ use roundelay::{
     jobs::{Outcome, Report, Request, Skip, Timing},
 };
 use roundelay_fuzz::{Random, check};
-use std::{collections::BTreeMap, num::NonZeroU32, time::Duration};
+use std::{collections::BTreeMap, iter::successors, num::NonZeroU32, time::Duration};
 
 const MINUTE: u64 = 60_000;
 /// All times of the tested schedules and zones are multiples of this.
@@ -27,16 +27,16 @@ const DIED: u32 = 2;
 /// An expression, and what it means for a local time.
 type Meaning = (&'static str, fn(DateTime) -> bool);
 
-const SCHEDULES: [Meaning; 7] = [
+const SCHEDULES: [Meaning; 8] = [
     ("30 2 * * *", |at| (at.hour(), at.minute()) == (2, 30)),
     ("0 2 * * Monday-fri", |at| (at.hour(), at.minute()) == (2, 0) && weekday(at) <= 5),
     ("@daily", |at| (at.hour(), at.minute()) == (0, 0)),
     ("15 1-3 * * 0", |at| (1..=3).contains(&at.hour()) && at.minute() == 15 && weekday(at) == 7),
     ("0 0 1,31 * *", |at| (at.hour(), at.minute()) == (0, 0) && [1, 31].contains(&at.day())),
     ("0 */6 * * *", |at| at.hour() % 6 == 0 && at.minute() == 0),
-    (HOURLY_ON_SUNDAYS, |at| at.minute() == 0 && weekday(at) == 7),
+    ("0 * * * sun", |at| at.minute() == 0 && weekday(at) == 7),
+    ("*/30 2 * * sun", |at| at.hour() == 2 && at.minute() % 30 == 0 && weekday(at) == 7),
 ];
-const HOURLY_ON_SUNDAYS: &str = "0 * * * sun";
 
 /// The clocks of Havana change at midnight, and those of Lord Howe Island by half an hour.
 const ZONES: [&str; 4] =
@@ -51,6 +51,7 @@ fn times((expression, matches): Meaning, zone: &str) -> Vec<u64> {
     let zone = TimeZone::get(zone).unwrap();
     let local = |ms: u64| zone.to_datetime(Timestamp::from_millisecond(ms.cast_signed()).unwrap());
 
+    let follows_clock = expression.split(' ').take(2).any(|field| field.starts_with('*'));
     let mut passed = local(START - STEP);
     let mut is_time = |ms: &u64| {
         let now = local(*ms);
@@ -59,7 +60,7 @@ fn times((expression, matches): Meaning, zone: &str) -> Vec<u64> {
             passed += SignedDuration::from_millis(STEP.cast_signed());
             has_matched |= matches(passed);
         }
-        if expression == HOURLY_ON_SUNDAYS { matches(now) } else { has_matched }
+        if follows_clock { matches(now) } else { has_matched }
     };
     (START..END).step_by(STEP as usize).filter(|ms| is_time(ms)).collect()
 }
@@ -277,6 +278,31 @@ fn day_matches_either_field_unless_one_has_a_star() {
 
     assert_eq!(first("0 0 13 * mon"), "Mon 2027-01-04 00:00:00 UTC");
     assert_eq!(first("0 0 */2 * mon"), "Mon 2027-01-11 00:00:00 UTC");
+}
+
+#[test]
+fn only_fixed_times_ignore_a_change_of_the_clocks() {
+    /// Midnight in Berlin before the clocks go forward on 28 March 2027, and before they go back on 31 October.
+    const NIGHTS: [u64; 2] = [1_806_188_400_000, 1_824_933_600_000];
+
+    for (expression, expected) in [
+        ("30 2 * * *", ["03:00+02", "02:30+02"]),
+        ("30 1-3 * * *", ["01:30+01 03:00+02 03:30+02", "01:30+02 02:30+02 03:30+01"]),
+        ("0 0-23 * * *", ["01:00+01 03:00+02", "01:00+02 02:00+02 03:00+01"]),
+        ("@hourly", ["01:00+01 03:00+02", "01:00+02 02:00+02 02:00+01 03:00+01"]),
+        ("0 */2 * * *", ["", "02:00+02 02:00+01"]),
+        ("*/30 2 * * *", ["", "02:00+02 02:30+02 02:00+01 02:30+01"]),
+    ] {
+        let calendar = Calendar::new(expression, Zone::named("Europe/Berlin").unwrap()).unwrap();
+        let until_four = |midnight_ms: u64| {
+            let times = successors(calendar.next_after(midnight_ms), |it| calendar.next_after(*it));
+            let texts = times.map(|time_ms| calendar.zone().rfc3339(time_ms).unwrap());
+            let night = texts.take_while(|text| text[11..13] < *"04");
+            let same_day = night.take_while(|text| ["28", "31"].contains(&&text[8..10]));
+            same_day.map(|text| [&text[11..16], &text[19..22]].concat()).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(NIGHTS.map(until_four), expected, "{expression}");
+    }
 }
 
 #[test]
