@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 /// Has the bytes of an `Option`, unless it carries later fields.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) enum Extended<T, L> {
+    #[default]
     None,
     Some(T),
     Later(Option<T>, L),

@@ -5,12 +5,14 @@
 //! all members. The scheduler knows no calendar: each [`Request`] says which time it belongs to.
 //!
 //! Each caller first announces its [`Definition`], which needs no lock. [`Job::settled_ms`] says which times need no run.
-//! `docs/internals/jobs.md` has the rules J1 to J20.
+//! `docs/internals/jobs.md` has the rules J1 to J25.
 
 mod definition;
 mod due;
+mod failure;
 mod job;
 mod machine;
+mod offers;
 mod out_of_turn;
 mod recorded;
 mod request;
@@ -21,8 +23,10 @@ mod types;
 
 pub use definition::{DEFINITIONS_MAX, Definition, Notice};
 pub use due::Skip;
+pub use failure::{Failure, OUTPUT_BYTES_MAX, Output};
 pub use job::{Announcement, Attempt, HISTORY_MAX, IDLE_DAYS, Job, Pause, Slot};
 pub use machine::Scheduler;
+pub use offers::{OFFERS_MAX, Offer};
 pub use request::{ClockChange, Request, Schedule, Timing};
 pub use settled::{Cause, Gap};
 pub use types::{Answer, Command, Event, Message, Refusal, Report};

@@ -37,8 +37,9 @@ use roundelay_core::{
 pub use roundelay_core::{
     jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait},
     scheduler::{
-        Announcement, Attempt, Cause, ClockChange, Definition, Gap, HISTORY_MAX, IDLE_DAYS, Job,
-        Notice, Pause, Report, Request, Schedule, Skip, Slot, Timing,
+        Announcement, Attempt, Cause, ClockChange, Definition, Failure, Gap, HISTORY_MAX,
+        IDLE_DAYS, Job, Notice, OUTPUT_BYTES_MAX, Offer, Output, Pause, Report, Request, Schedule,
+        Skip, Slot, Timing,
     },
 };
 use std::{ops::Range, sync::Arc, time::Duration};
@@ -214,6 +215,17 @@ impl Node {
         Ok(())
     }
 
+    /// Records the result of [`Job::offer_changes`], and returns when all members have it.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Unknown`], or [`JobError::Lost`] if the node is not a member.
+    #[doc(hidden)]
+    pub async fn change_offers(&self, job: LockName, offers: Vec<Offer>) -> Result<(), JobError> {
+        self.ask_jobs(|ticket| Command::Offer { ticket, job, offers }).await?;
+        Ok(())
+    }
+
     /// Adds a report to the run with this fencing token, and returns when all members have it.
     ///
     /// # Errors
@@ -255,7 +267,22 @@ impl Node {
         fence: u64,
         outcome: Outcome,
     ) -> Result<(), JobError> {
-        match self.report_run(lock, fence, Report::Ended(outcome)).await {
+        self.finish_job_of_with(lock, fence, outcome, Failure::new(wall_ms())).await
+    }
+
+    /// Like [`Self::finish_job_of`], with the details for a run that has failed.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the job may run again.
+    pub async fn finish_job_of_with(
+        &self,
+        lock: LockName,
+        fence: u64,
+        outcome: Outcome,
+        failure: Failure,
+    ) -> Result<(), JobError> {
+        match self.report_run(lock, fence, Report::of_end(outcome, failure)).await {
             Err(JobError::Unknown) => Err(JobError::Lost),
             reported => reported,
         }
@@ -356,8 +383,23 @@ impl Guard {
     ///
     /// [`JobError::Lost`]: the job may run again.
     pub async fn finish_job(&self, job: Running, exit_code: u32) -> Result<(), JobError> {
+        self.finish_job_with(job, exit_code, Failure::new(wall_ms())).await
+    }
+
+    /// Like [`Self::finish_job`], with the details for a run that has failed.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the job may run again.
+    pub async fn finish_job_with(
+        &self,
+        job: Running,
+        exit_code: u32,
+        failure: Failure,
+    ) -> Result<(), JobError> {
         let Running { job, fence, since, .. } = job;
-        let report = Report::Ended(Outcome { duration_ms: millis(since.elapsed()), exit_code });
+        let outcome = Outcome { duration_ms: millis(since.elapsed()), exit_code };
+        let report = Report::of_end(outcome, failure);
 
         match self
             .ask(|ticket, lock| Command::Report { ticket, job: Some(job), lock, fence, report })

@@ -5,7 +5,7 @@ use super::{
     request::{Request, Schedule, Timing},
     settled::{Cause, is_plausible},
 };
-use crate::tokenring::LockName;
+use crate::{holds::Note, tokenring::LockName};
 
 /// The number of definitions that a job remembers.
 pub const DEFINITIONS_MAX: usize = 8;
@@ -88,6 +88,16 @@ impl Job {
         self.implied_definition().or_else(|| self.definitions.last().cloned())
     }
 
+    /// Returns the time zone for a caller that names none (J25).
+    ///
+    /// Two first callers may announce their zones at the same time. The one that has run the job since then decides.
+    pub fn zone(&self) -> Option<Note> {
+        let definition = self.definition()?;
+        let run = self.in_turn().next_back().filter(|last| last.run.number > definition.follows);
+        let schedule = run.and_then(Attempt::schedule).or(definition.schedule.as_ref())?;
+        Some(schedule.zone.clone())
+    }
+
     /// Returns whether a call has to be announced. Most calls only repeat what the group knows.
     pub fn needs(&self, notice: &Notice) -> bool {
         let Notice { request, now_ms, .. } = notice;
@@ -104,15 +114,16 @@ impl Job {
             return job;
         }
 
-        // J6: one write per day shows that the job is in use.
-        if request.call.time_ms >= job.last_call_ms().saturating_add(DAY_MS) {
-            job.called_ms = request.call.time_ms;
+        // J6, J24: one write per day shows that the job is in use.
+        let is_retired = self.retired_ms().is_some();
+        if is_retired || request.call.time_ms >= job.last_call_ms().saturating_add(DAY_MS) {
+            job.called_ms = job.called_ms.max(request.call.time_ms);
         }
 
         if let Some(implied) = job.implied_definition() {
             job.define(Definition { lock: notice.lock.clone(), ..implied });
         }
-        if let Some(definition) = job.changed_by(notice) {
+        if let Some(definition) = job.changed_by(notice, is_retired) {
             job.note_first_time(notice, &definition);
             job.define(definition);
         }
@@ -123,10 +134,11 @@ impl Job {
         job
     }
 
-    /// Returns the definition of a call, if it replaces the current one.
-    fn changed_by(&self, notice: &Notice) -> Option<Definition> {
+    /// Returns the definition of a call, if it replaces the current one. A retired job begins anew, and has missed no time.
+    fn changed_by(&self, notice: &Notice, is_retired: bool) -> Option<Definition> {
         let Notice { request, lock, now_ms, synonym, .. } = notice;
-        let current = self.definitions.last().filter(|it| is_plausible(it.from_ms, *now_ms));
+        let current =
+            self.definitions.last().filter(|it| !is_retired && is_plausible(it.from_ms, *now_ms));
         let called_ms = request.call.time_ms;
         let period_ms = request.call.period_ms;
 

@@ -21,7 +21,7 @@ pub enum Skip {
     Done(Attempt),
     /// The job is paused (J10).
     Paused(Pause),
-    /// This run for the time of the call was the last of its attempts (J9).
+    /// This run for the time of the call was the last of its attempts (J9), or the pause after it is too long (J22).
     Exhausted(Attempt),
     /// Somebody has stopped this run for the time of the call (J12).
     Broken(Attempt),
@@ -31,6 +31,10 @@ pub enum Skip {
     Settled(Cause),
     /// The run would start too long after its time (J19).
     Late,
+    /// The caller repeats, and its machine has already tried the time of the call in this run (J21).
+    Tried(Attempt),
+    /// The last run has failed, and the next may start at this time, in milliseconds since 1970. Call again then (J22).
+    Early(u64),
 }
 
 impl Job {
@@ -73,15 +77,33 @@ impl Job {
         }
 
         let is_exhausted = request.attempts.is_some_and(|max| self.tries(request) >= max.get());
-        let last = self.tried_for(request).next_back().filter(|_| is_exhausted);
-        last.cloned().map(Skip::Exhausted).or(request.is_too_late(now_ms).then_some(Skip::Late))
+        if let Some(last) = self.tried_for(request).next_back().filter(|_| is_exhausted) {
+            return Some(Skip::Exhausted(last.clone()));
+        }
+        if let Some(own) = self.tried_here(request) {
+            return Some(Skip::Tried(own.clone()));
+        }
+        if request.is_too_late(now_ms) {
+            return Some(Skip::Late);
+        }
+        self.backoff_for(request, now_ms)
     }
 
     /// Returns whether a caller without the lock can rely on a reason. It does not give up a time whose run may yet succeed.
     pub(super) fn is_final(&self, skip: &Skip, request: &Request) -> bool {
-        let is_open =
-            self.tried_for(request).next_back().is_some_and(|it| it.run.outcome.is_none());
-        !(is_open && matches!(skip, Skip::Exhausted(_) | Skip::Late))
+        let has_ended = |attempt: &Attempt| attempt.run.outcome.is_some();
+
+        match skip {
+            Skip::Exhausted(_) | Skip::Late => {
+                self.tried_for(request).next_back().is_none_or(has_ended)
+            }
+            // An earlier request of the same call may have begun that run, which is then withdrawn (J13).
+            Skip::Tried(own) => has_ended(own),
+            Skip::Early(_) => false,
+            Skip::Done(_) | Skip::Paused(_) | Skip::Broken(_) | Skip::New(_) | Skip::Settled(_) => {
+                true
+            }
+        }
     }
 
     /// Returns the run for a call that is due.
@@ -129,7 +151,7 @@ impl Job {
     }
 
     /// Returns the runs for the time of a call that have not succeeded.
-    fn tried_for(&self, request: &Request) -> impl DoubleEndedIterator<Item = &Attempt> {
+    pub(super) fn tried_for(&self, request: &Request) -> impl DoubleEndedIterator<Item = &Attempt> {
         self.in_turn().filter(|it| !it.has_succeeded() && request.shares(it.slot_ms()))
     }
 

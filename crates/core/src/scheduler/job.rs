@@ -2,8 +2,10 @@
 
 use super::{
     definition::{DEFINITIONS_MAX, Definition},
+    failure::Failure,
+    offers::{OFFERS_MAX, Offer},
     request::Schedule,
-    settled::{Gap, is_plausible},
+    settled::{Gap, SKEW_MAX_MS, is_plausible},
 };
 use crate::{
     holds::Note,
@@ -41,9 +43,12 @@ pub struct Job {
     /// The last [`HISTORY_MAX`] reasons for times without a run, oldest first.
     #[cfg_attr(feature = "serde", serde(default))]
     pub gaps: Vec<Gap>,
-    /// The time of the last call that came a day or more after all that were known, or 0.
+    /// The time of the last call that came a day or more after all that were known, or found the job retired. Otherwise 0.
     #[cfg_attr(feature = "serde", serde(default))]
     pub called_ms: u64,
+    /// The last [`OFFERS_MAX`] offers of different crontabs, oldest first.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub offers: Vec<Offer>,
 }
 
 /// A run with its details.
@@ -66,6 +71,9 @@ pub struct Attempt {
     /// How long a run out of turn has waited for its lock, if that was a second or more. Otherwise 0.
     #[cfg_attr(feature = "serde", serde(default))]
     pub waited_ms: u64,
+    /// The details of a failed run, if they were reported.
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub failure: Option<Failure>,
 }
 
 /// The time that a run counts for.
@@ -125,6 +133,7 @@ impl Job {
             definitions: Vec::new(),
             gaps: Vec::new(),
             called_ms: 0,
+            offers: Vec::new(),
         }
     }
 
@@ -204,12 +213,15 @@ impl Job {
         let success = self.furthest_success().map(|success| success.run.number);
         let oldest = self.history().first().map_or(0, |attempt| attempt.run.number);
         self.attempts.retain(|it| it.run.number >= oldest || Some(it.run.number) == success);
+        self.drop_earlier_outputs();
     }
 
     /// Returns the unfinished runs of a call up to this fence, marked as withdrawn.
     pub(super) fn withdrawals(&self, call: &Call, fence: u64) -> Vec<Attempt> {
+        // The period is left out, because the run may have had another time zone than its call (J25).
+        let is_same = |other: &Call| other.machine == call.machine && other.time_ms == call.time_ms;
         let of_call =
-            self.attempts.iter().filter(|it| it.run.call == *call && it.run.fence <= fence);
+            self.attempts.iter().filter(|it| is_same(&it.run.call) && it.run.fence <= fence);
         let unfinished = of_call.filter(|it| it.run.outcome.is_none() && !it.is_broken);
 
         let withdraw = |mut attempt: Attempt| {
@@ -270,12 +282,14 @@ impl Job {
             self.definitions.clear();
             self.gaps.clear();
             self.called_ms = 0;
+            self.offers.clear();
         }
 
         if self.forgotten <= other.forgotten {
             keep_last(DEFINITIONS_MAX, &mut self.definitions, &mut other.definitions);
             keep_last(HISTORY_MAX, &mut self.gaps, &mut other.gaps);
             self.called_ms = self.called_ms.max(other.called_ms);
+            self.merge_offers(mem::take(&mut other.offers));
         }
     }
 }
@@ -312,6 +326,11 @@ impl Entry for Arc<Job> {
     }
 
     fn expiry_ms(&self) -> u64 {
+        // J24: a retired job makes room at once, also for a caller whose clock is behind.
+        if let Some(retired_ms) = self.retired_ms() {
+            return retired_ms.saturating_sub(SKEW_MAX_MS);
+        }
+
         if self.paused().is_some() {
             return u64::MAX;
         }
@@ -337,6 +356,10 @@ impl Entry for Arc<Job> {
             "runs are in order, and not forgotten"
         );
         assert!(self.attempts.len() <= HISTORY_MAX + 1, "the history is within its limit");
+        assert!(self.offers.len() <= OFFERS_MAX, "the offers are within their limit");
+
+        let outputs = self.attempts.iter().filter_map(Attempt::output).count();
+        assert!(outputs <= 1, "a job has the output of one run at most (J23)");
     }
 }
 
@@ -351,6 +374,7 @@ impl Attempt {
             is_broken: false,
             leftover: None,
             waited_ms: 0,
+            failure: None,
         }
     }
 
@@ -390,6 +414,7 @@ impl Attempt {
         self.lock = self.lock.take().max(other.lock.take());
         self.slot = self.slot.take().max(other.slot.take());
         self.leftover = self.leftover.take().max(other.leftover.take());
+        self.failure = self.failure.take().max(other.failure.take());
         self.waited_ms = self.waited_ms.max(other.waited_ms);
         self.is_out_of_turn |= other.is_out_of_turn;
         self.is_broken |= other.is_broken;

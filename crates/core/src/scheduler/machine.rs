@@ -4,6 +4,7 @@ use super::{
     definition::Notice,
     due::Skip,
     job::{Job, Pause},
+    offers::Offer,
     request::Request,
     settled::Cause,
     types::{Answer, Command, Event, Message, Refusal, Report},
@@ -39,6 +40,7 @@ pub(crate) enum Next {
     Withdraw { request: Box<Request>, fence: u64 },
     Confirm,
     Answer(Answer),
+    Offer(Vec<Offer>),
 }
 
 /// The result of a step.
@@ -163,7 +165,7 @@ impl Scheduler {
                 self.exchange(ticket, notice.request.job.clone(), Next::Announce(notice), cx);
             }
             Command::Report { ticket, job, lock, fence, report } => {
-                let is_result = matches!(report, Report::Ended(_));
+                let is_result = matches!(report, Report::Ended(_) | Report::Failed(..));
                 match self.reported(job.as_ref(), &lock, fence, report) {
                     Some(change) => self.on_report(ticket, change, is_result, cx),
                     None => answer(ticket, Answer::Refused(Refusal::Unknown), cx),
@@ -180,6 +182,9 @@ impl Scheduler {
             }
             Command::Withdraw { ticket, request, fence } => {
                 self.exchange(ticket, request.job.clone(), Next::Withdraw { request, fence }, cx);
+            }
+            Command::Offer { ticket, job, offers } => {
+                self.exchange(ticket, job, Next::Offer(offers), cx);
             }
             Command::Configure { has_disk } => self.register.configure(has_disk),
             Command::LimitChunks(records) => self.register.limit_chunks(records),
@@ -228,6 +233,11 @@ impl Scheduler {
         let mut attempt = attempt.clone();
         match report {
             Report::Ended(outcome) => _ = attempt.run.outcome.get_or_insert(outcome),
+            Report::Failed(..) if attempt.run.outcome.is_some() => {}
+            Report::Failed(outcome, failure) => {
+                attempt.run.outcome = Some(outcome);
+                attempt.failure = Some(*failure);
+            }
             Report::Broken => attempt.is_broken |= attempt.run.outcome.is_none(),
             Report::Leftover(process) => attempt.leftover = Some(process),
         }
@@ -254,7 +264,8 @@ impl Scheduler {
             }
             Next::Announce(notice) => announce(job, &notice),
             Next::Decide { notice, fence } => decide(job, &notice, fence),
-            Next::Pause { .. } if !job.exists() => Refusal::Unknown.into(),
+            Next::Pause { .. } | Next::Offer(_) if !job.exists() => Refusal::Unknown.into(),
+            Next::Offer(offers) => Decision::Write(job.with_offers(offers), Answer::Recorded),
             // The other members may lack the earlier request.
             Next::Pause { is_paused, .. } if is_paused == job.paused().is_some() => {
                 Decision::Store(unchanged)

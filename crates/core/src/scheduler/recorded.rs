@@ -1,7 +1,7 @@
 //! The form of jobs, runs and requests in recordings.
 //!
 //! A recording has neither names nor lengths of fields, and checks each input by its hash. A value that uses no field from after
-//! version 0.1.2 therefore keeps the bytes and the hash that it had there.
+//! a release therefore keeps the bytes and the hash that it had there.
 
 use super::{Attempt, Definition, Gap, Job, Request};
 use core::hash::{Hash, Hasher};
@@ -21,7 +21,8 @@ impl Attempt {
 
 impl Request {
     fn later_fields(&self) -> Option<(Option<u64>, bool)> {
-        (self.max_delay_ms.is_some() || self.repeats).then_some((self.max_delay_ms, self.repeats))
+        let is_used = self.max_delay_ms.is_some() || self.repeats || self.retry_delay_ms > 0;
+        is_used.then_some((self.max_delay_ms, self.repeats))
     }
 }
 
@@ -30,6 +31,9 @@ impl Hash for Job {
         (&self.name, &self.attempts, &self.pause, &self.announcement, self.forgotten).hash(state);
         if let Some(fields) = self.later_fields() {
             fields.hash(state);
+        }
+        if !self.offers.is_empty() {
+            self.offers.hash(state);
         }
     }
 }
@@ -41,6 +45,9 @@ impl Hash for Attempt {
         if let Some(fields) = self.later_fields() {
             fields.hash(state);
         }
+        if let Some(failure) = &self.failure {
+            failure.hash(state);
+        }
     }
 }
 
@@ -49,6 +56,9 @@ impl Hash for Request {
         (&self.job, &self.call, &self.timing, self.attempts).hash(state);
         if let Some(fields) = self.later_fields() {
             fields.hash(state);
+            if self.retry_delay_ms > 0 {
+                self.retry_delay_ms.hash(state);
+            }
         }
     }
 }
@@ -67,7 +77,9 @@ mod encoding {
             }
 
             let extended = Extended::new(self.announcement.as_ref(), self.later_fields());
-            (&self.name, &self.attempts, &self.pause, extended, self.forgotten).serialize(to)
+            let offers = (!self.offers.is_empty()).then_some(&self.offers);
+            let pause = Extended::new(self.pause.as_ref(), offers);
+            (&self.name, &self.attempts, pause, extended, self.forgotten).serialize(to)
         }
     }
 
@@ -79,6 +91,7 @@ mod encoding {
 
             let (name, attempts, pause, extended, forgotten) = Deserialize::deserialize(from)?;
             let (announcement, (definitions, gaps, called_ms)) = Extended::split(extended);
+            let (pause, offers) = Extended::split(pause);
             Ok(Self {
                 name,
                 attempts,
@@ -88,6 +101,7 @@ mod encoding {
                 definitions,
                 gaps,
                 called_ms,
+                offers,
             })
         }
     }
@@ -99,7 +113,9 @@ mod encoding {
             }
 
             let extended = Extended::new(self.leftover.as_ref(), self.later_fields());
-            (&self.run, &self.lock, &self.slot, self.is_out_of_turn, self.is_broken, extended)
+            let failure = self.failure.is_some().then_some(&self.failure);
+            let slot = Extended::new(self.slot.as_ref(), failure);
+            (&self.run, &self.lock, slot, self.is_out_of_turn, self.is_broken, extended)
                 .serialize(to)
         }
     }
@@ -113,7 +129,8 @@ mod encoding {
             let (run, lock, slot, is_out_of_turn, is_broken, extended) =
                 Deserialize::deserialize(from)?;
             let (leftover, waited_ms) = Extended::split(extended);
-            Ok(Self { run, lock, slot, is_out_of_turn, is_broken, leftover, waited_ms })
+            let (slot, failure) = Extended::split(slot);
+            Ok(Self { run, lock, slot, is_out_of_turn, is_broken, leftover, waited_ms, failure })
         }
     }
 
@@ -123,7 +140,11 @@ mod encoding {
                 return Self::serialize(self, to);
             }
 
-            let extended = Extended::new(self.attempts, self.later_fields());
+            let retry_delay_ms = (self.retry_delay_ms > 0).then_some(self.retry_delay_ms);
+            let later = self.later_fields().map(|(max_delay_ms, repeats)| {
+                (Extended::new(max_delay_ms, retry_delay_ms), repeats)
+            });
+            let extended = Extended::new(self.attempts, later);
             (&self.job, &self.call, &self.timing, extended).serialize(to)
         }
     }
@@ -135,8 +156,9 @@ mod encoding {
             }
 
             let (job, call, timing, extended) = Deserialize::deserialize(from)?;
-            let (attempts, (max_delay_ms, repeats)) = Extended::split(extended);
-            Ok(Self { job, call, timing, attempts, max_delay_ms, repeats })
+            let (attempts, (delays, repeats)) = Extended::split(extended);
+            let (max_delay_ms, retry_delay_ms) = Extended::split(delays);
+            Ok(Self { job, call, timing, attempts, max_delay_ms, repeats, retry_delay_ms })
         }
     }
 }

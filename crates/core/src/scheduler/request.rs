@@ -34,8 +34,12 @@ pub struct Request {
     #[cfg_attr(feature = "serde", serde(default))]
     pub max_delay_ms: Option<u64>,
     /// With a schedule: the caller stays and calls at each time, so a call that is delayed only catches up (J18).
+    /// Its machine tries each time once (J21).
     #[cfg_attr(feature = "serde", serde(default))]
     pub repeats: bool,
+    /// The pause after the first failed run for a time, or 0. It doubles with each further one (J22).
+    #[cfg_attr(feature = "serde", serde(default))]
+    pub retry_delay_ms: u64,
 }
 
 /// When a job is due.
@@ -105,7 +109,15 @@ impl Timing {
 impl Request {
     /// Creates a request without a limit of attempts.
     pub fn new(job: LockName, call: Call, timing: Timing) -> Self {
-        Self { job, call, timing, attempts: None, max_delay_ms: None, repeats: false }
+        Self {
+            job,
+            call,
+            timing,
+            attempts: None,
+            max_delay_ms: None,
+            repeats: false,
+            retry_delay_ms: 0,
+        }
     }
 
     /// Returns the schedule, if the request has one.

@@ -1,6 +1,8 @@
 //! Schedulers in a small network that loses and repeats messages.
 
 mod definitions;
+mod failures;
+mod offers;
 mod out_of_turn;
 mod records;
 
@@ -87,10 +89,9 @@ impl Cron {
     fn call(&mut self, request: Request, exit_code: u32) -> &'static str {
         match self.begin(request) {
             Answer::Started { attempt, .. } => {
-                self.report(
-                    attempt.run.fence,
-                    Report::Ended(Outcome { duration_ms: 1, exit_code }),
-                );
+                let outcome = Outcome { duration_ms: 1, exit_code };
+                let failure = Failure::new(attempt.run.call.time_ms);
+                self.report(attempt.run.fence, Report::of_end(outcome, failure));
                 "ran"
             }
             Answer::Skipped(skip) => match *skip {
@@ -101,6 +102,8 @@ impl Cron {
                 Skip::New(_) => "new",
                 Skip::Settled(_) => "settled",
                 Skip::Late => "late",
+                Skip::Tried(_) => "tried",
+                Skip::Early(_) => "early",
             },
             other => panic!("{other:?}"),
         }

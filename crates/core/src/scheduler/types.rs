@@ -3,7 +3,9 @@
 use super::{
     definition::Notice,
     due::Skip,
+    failure::Failure,
     job::{Attempt, Job},
+    offers::Offer,
     request::Request,
 };
 use crate::{
@@ -137,6 +139,15 @@ pub enum Command {
     /// Hand at most this many records to a new member in one message. Only simulations need that.
     #[doc(hidden)]
     LimitChunks(NonZeroUsize),
+    /// Record the result of [`Job::offer_changes`] (J24), answered by [`Answer::Recorded`]. This needs no lock.
+    Offer {
+        /// The number of this request.
+        ticket: Ticket,
+        /// The name of the job.
+        job: LockName,
+        /// The offers that are new or withdrawn.
+        offers: Vec<Offer>,
+    },
 }
 
 /// News about a run.
@@ -150,6 +161,8 @@ pub enum Report {
     Broken,
     /// Its command has ended, but this process still keeps the lock.
     Leftover(Note),
+    /// Like [`Self::Ended`], with the details of a failure.
+    Failed(Outcome, Box<Failure>),
 }
 
 /// The events of the scheduler.
@@ -205,6 +218,17 @@ pub enum Refusal {
     Unknown,
     /// The change is in effect, but may not survive a restart, because these members could not save it (J14).
     Unsaved(Vec<Name>),
+}
+
+impl Report {
+    /// Reports the end of a run. The details count only if it has failed.
+    pub fn of_end(outcome: Outcome, failure: Failure) -> Self {
+        if outcome.exit_code == 0 {
+            Self::Ended(outcome)
+        } else {
+            Self::Failed(outcome, failure.into())
+        }
+    }
 }
 
 impl Message {

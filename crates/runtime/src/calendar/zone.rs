@@ -107,7 +107,7 @@ impl Zone {
     }
 
     /// Returns whether the clocks of both zones show the same time in each of the next twelve months.
-    pub(super) fn agrees_with(&self, other: &Self, now_ms: u64) -> bool {
+    pub fn agrees_with(&self, other: &Self, now_ms: u64) -> bool {
         agree(&self.rules, &other.rules, now_ms)
     }
 

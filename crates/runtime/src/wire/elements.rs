@@ -79,7 +79,7 @@ const CHANGE: Content = Items(&[
 ]);
 
 const NAMES: Content = Items(&[(1, LEAF)]);
-const JOBS: Content = Items(&[(4, Items(&[(5, LEAF), (8, LEAF), (9, LEAF)]))]);
+const JOBS: Content = Items(&[(4, Items(&[(5, LEAF), (8, LEAF), (9, LEAF), (11, LEAF)]))]);
 const CLIENTS: Content = Items(&[(2, LEAF)]);
 const HOLDS: Content = Items(&[(2, Items(&[(2, LEAF)]))]);
 const LEAVERS: Content = Items(&[(1, LEAF)]);

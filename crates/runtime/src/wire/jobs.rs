@@ -9,8 +9,8 @@ use roundelay_core::{
     holds::Note,
     jobs::{Call, JOBS_MAX, Outcome, Record, Run},
     scheduler::{
-        Announcement, Attempt, Cause, Definition, Gap, HISTORY_MAX, Job, Message, Pause, Schedule,
-        Slot,
+        Announcement, Attempt, Cause, Definition, Failure, Gap, HISTORY_MAX, Job, Message, Offer,
+        Output, Pause, Schedule, Slot,
     },
 };
 use std::sync::Arc;
@@ -45,6 +45,7 @@ fn from_job(job: &Job) -> v1::JobRecord {
         definitions: job.definitions.iter().map(from_definition).collect(),
         gaps: job.gaps.iter().map(from_gap).collect(),
         called_ms: job.called_ms,
+        offers: job.offers.iter().map(from_offer).collect(),
     }
 }
 
@@ -61,6 +62,7 @@ fn to_job(record: v1::JobRecord) -> Checked<Job> {
         record.definitions.into_iter().map(to_definition).collect::<Checked<_>>()?;
     details.gaps = record.gaps.into_iter().map(to_gap).collect();
     details.called_ms = record.called_ms;
+    details.offers = record.offers.into_iter().map(to_offer).collect::<Checked<_>>()?;
 
     // The merge also puts the history in order.
     let mut job = Job::from(Record {
@@ -88,6 +90,7 @@ fn from_attempt(attempt: &Attempt) -> v1::JobAttempt {
         is_broken: attempt.is_broken,
         leftover: attempt.leftover.as_ref().map(ToString::to_string).unwrap_or_default(),
         waited_ms: attempt.waited_ms,
+        failure: attempt.failure.as_ref().map(from_failure),
     }
 }
 
@@ -103,7 +106,34 @@ fn to_attempt(fields: v1::JobAttempt) -> Checked<Attempt> {
     attempt.is_broken = fields.is_broken;
     attempt.leftover = unless_empty(&fields.leftover).map(to_note).transpose()?;
     attempt.waited_ms = fields.waited_ms;
+    attempt.failure = fields.failure.map(to_failure);
     Ok(attempt)
+}
+
+fn from_failure(failure: &Failure) -> v1::JobFailure {
+    let Failure { ended_ms, is_stopped, .. } = *failure;
+    let output = failure.output.as_ref().map(|output| output.as_str().to_owned());
+    v1::JobFailure { ended_ms, is_stopped, output }
+}
+
+fn to_failure(fields: v1::JobFailure) -> Failure {
+    let mut failure = Failure::new(fields.ended_ms);
+    failure.is_stopped = fields.is_stopped;
+    failure.output = fields.output.as_deref().map(Output::end_of);
+    failure
+}
+
+fn from_offer(offer: &Offer) -> v1::JobOffer {
+    let Offer { serial, withdrawn_ms, .. } = *offer;
+    let machine = offer.machine.to_string();
+    v1::JobOffer { serial, machine, crontab: offer.crontab.to_string(), withdrawn_ms }
+}
+
+fn to_offer(fields: v1::JobOffer) -> Checked<Offer> {
+    let mut offer = Offer::new(to_name(&fields.machine)?, to_note(&fields.crontab)?);
+    offer.serial = fields.serial;
+    offer.withdrawn_ms = fields.withdrawn_ms;
+    Ok(offer)
 }
 
 fn from_pause(pause: &Pause) -> v1::JobPause {
@@ -214,4 +244,71 @@ pub(super) fn to_clients(clients: v1::Clients) -> Checked<holders::Message> {
 
     let holders = holders.iter().map(|holder| (holder.fence, holder.held_ms)).collect();
     Ok(holders::Message::Answer(Clients { ticket, holders, waiting }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{elements, frame::MESSAGE_BYTES_MAX};
+    use prost::Message as _;
+    use roundelay_core::{
+        Name,
+        holds::NOTE_BYTES_MAX,
+        scheduler::{DEFINITIONS_MAX, OFFERS_MAX, OUTPUT_BYTES_MAX},
+        tokenring::LockName,
+    };
+
+    /// The number of records in one message of a hand-off.
+    const CHUNK: usize = 50;
+
+    /// A job with full lists, the longest texts, and a large number in most fields.
+    fn largest_job() -> Job {
+        const LARGE: u64 = 1 << 62;
+        let lock = LockName::new(&"l".repeat(255)).unwrap();
+        let machine = Name::new(&"m".repeat(64)).unwrap();
+        let note: Note = "n".repeat(NOTE_BYTES_MAX).parse().unwrap();
+        let schedule = Schedule::new(note.clone(), note.clone());
+
+        let mut failure = Failure::new(LARGE);
+        failure.output = Some(Output::end_of(&"o".repeat(2 * OUTPUT_BYTES_MAX)));
+        let call = Call { machine: machine.clone(), time_ms: LARGE, period_ms: LARGE };
+        let outcome = Some(Outcome { duration_ms: LARGE, exit_code: 1 });
+
+        let mut details = Job::new(lock.clone());
+        for index in 0..HISTORY_MAX.max(DEFINITIONS_MAX).max(OFFERS_MAX) {
+            let number = LARGE + index as u64;
+            let mut attempt =
+                Attempt::new(Run { number, fence: number, call: call.clone(), outcome });
+            attempt.lock = Some(lock.clone());
+            attempt.slot = Some(Slot::new(number, 1, Some(schedule.clone())));
+            attempt.leftover = Some(note.clone());
+            attempt.failure = Some(failure.clone());
+            details.attempts.push(attempt);
+
+            let crontab = format!("{index:0>NOTE_BYTES_MAX$}").parse().unwrap();
+            details.offers.push(Offer::new(machine.clone(), crontab));
+            details.gaps.push(Gap::new(number, number, number, Cause::Late));
+            details.definitions.push(Definition::new(
+                lock.clone(),
+                Some(schedule.clone()),
+                LARGE,
+                number,
+            ));
+        }
+
+        let mut job = Job::new(lock);
+        job.merge(details);
+        job
+    }
+
+    #[test]
+    fn chunk_of_the_largest_jobs_fits_into_a_message() {
+        let chunk = Message::new(1, 1, false, vec![Arc::new(largest_job()); CHUNK]);
+        let kind = Some(v1::message::Kind::Jobs(from_jobs(&chunk)));
+        let bytes = v1::Message { kind }.encode_to_vec();
+
+        assert!(bytes.len() <= MESSAGE_BYTES_MAX, "{}", bytes.len());
+        assert_eq!(elements::check(&bytes), Ok(()));
+        assert_eq!(to_jobs(from_jobs(&chunk)), Ok(chunk));
+    }
 }

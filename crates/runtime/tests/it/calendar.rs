@@ -299,7 +299,10 @@ fn only_fixed_times_ignore_a_change_of_the_clocks() {
             let texts = times.map(|time_ms| calendar.zone().rfc3339(time_ms).unwrap());
             let night = texts.take_while(|text| text[11..13] < *"04");
             let same_day = night.take_while(|text| ["28", "31"].contains(&&text[8..10]));
-            same_day.map(|text| [&text[11..16], &text[19..22]].concat()).collect::<Vec<_>>().join(" ")
+            same_day
+                .map(|text| [&text[11..16], &text[19..22]].concat())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(NIGHTS.map(until_four), expected, "{expression}");
     }

@@ -3,13 +3,13 @@
 use super::*;
 
 impl Cron {
-    fn announce(&mut self, request: &Request, synonym: Option<&Schedule>) -> Answer {
+    pub(super) fn announce(&mut self, request: &Request, synonym: Option<&Schedule>) -> Answer {
         let notice = Notice::new(request.clone(), job(), request.call.time_ms);
         let notice = Notice { synonym: synonym.cloned(), ..notice }.into();
         self.ask(2, |ticket, _| Command::Announce { ticket, notice })
     }
 
-    fn announced_call(&mut self, request: Request, exit_code: u32) -> &'static str {
+    pub(super) fn announced_call(&mut self, request: Request, exit_code: u32) -> &'static str {
         self.announce(&request, None);
         self.call(request, exit_code)
     }
@@ -95,6 +95,28 @@ fn late_time_is_dropped_but_not_settled() {
     assert_eq!(cron.job_at(0).settled_ms(3 * DAY), Some(DAY));
 }
 
+/// J25.
+#[test]
+fn first_run_decides_between_two_time_zones() {
+    let in_zone = |zone: &str, time_ms: u64| {
+        let schedule = Schedule::new("@daily".parse().unwrap(), zone.parse().unwrap());
+        let timing = Timing::Schedule { schedule, time_ms: DAY, catches_up: false };
+        Request { timing, ..daily(time_ms) }
+    };
+    let zone = |cron: &Cron| cron.job_at(0).zone().unwrap();
+
+    let mut cron = Cron::new();
+    cron.announce(&in_zone("Asia/Tokyo", DAY), None);
+    cron.announce(&in_zone("UTC", DAY + 1), None);
+    assert_eq!(zone(&cron).as_str(), "UTC");
+
+    cron.call(in_zone("Asia/Tokyo", DAY), 0);
+    assert_eq!(zone(&cron).as_str(), "Asia/Tokyo");
+
+    cron.announce(&in_zone("Europe/Berlin", DAY + 2), None);
+    assert_eq!(zone(&cron).as_str(), "Europe/Berlin");
+}
+
 /// J6.
 #[test]
 fn only_an_idle_job_makes_room() {
@@ -143,6 +165,13 @@ fn recordings_keep_old_bytes_and_new_fields() {
     let of_attempt = (&attempt.run, &attempt.lock, &attempt.slot, false, false, &attempt.leftover);
     assert_eq!(postcard::to_allocvec(attempt), postcard::to_allocvec(&of_attempt));
 
-    let all = (old, call, cron.job_at(0), late);
+    let of_late = (&late.job, &late.call, &late.timing, 2_u8, late.attempts, Some(1_u64), false);
+    assert_eq!(postcard::to_allocvec(&late), postcard::to_allocvec(&of_late));
+
+    let patient = Request { retry_delay_ms: 1, ..daily(4 * DAY) };
+    cron.call(patient.clone(), 1);
+    cron.offer(0, true, 4 * DAY);
+
+    let all = (old, call, cron.job_at(0), late, patient);
     assert_eq!(postcard::from_bytes(&postcard::to_allocvec(&all).unwrap()), Ok(all));
 }

@@ -210,6 +210,12 @@ impl Random {
             scheduler::Gap::new(it.number(), after_ms, first_ms, cause)
         });
         details.called_ms = self.number();
+        details.offers = self.list(0..=2, |it| {
+            let mut offer = scheduler::Offer::new(it.name(), it.job_text());
+            offer.serial = it.number();
+            offer.withdrawn_ms = it.maybe(Self::number);
+            offer
+        });
 
         job.merge(details);
         job
@@ -237,6 +243,12 @@ impl Random {
         attempt.is_broken = self.flag();
         attempt.leftover = self.maybe(Self::job_text);
         attempt.waited_ms = self.number();
+        attempt.failure = self.maybe(|it| {
+            let mut failure = scheduler::Failure::new(it.number());
+            failure.is_stopped = it.flag();
+            failure.output = it.maybe(|it| scheduler::Output::end_of(&it.text(16, "a\n ü")));
+            failure
+        });
         attempt
     }
 
