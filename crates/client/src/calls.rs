@@ -5,7 +5,7 @@ use crate::{
     connection::{Agent, NoAgent},
     link::{Link, Policy, RESTART_MAX},
 };
-use roundelay::backoff::Backoff;
+use roundelay::{backoff::Backoff, holds::NOTE_BYTES_MAX};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -15,6 +15,8 @@ pub const POLL: Duration = Duration::from_millis(250);
 pub const CHECK_DELAY: Duration = Duration::from_secs(2);
 /// The pauses grow, so that thousands of waiting clients cause little load.
 pub const CHECK_BACKOFF: Backoff = Backoff::new(CHECK_DELAY, Duration::from_mins(1));
+/// The interval between calls of [`offer_jobs`].
+pub const OFFER_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The time limit of the caller has expired.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,12 +47,29 @@ pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::
     link.repeat(Policy::Slow, async |link| {
         let mut calls = link.agent.calls.clone();
         let answer = long_call(&link.agent, calls.pause_job(request.clone())).await?;
+        repeatable(link, answer).map(drop)
+    })
+    .await
+}
 
-        match answer {
-            Ok(_) => Ok(()),
-            Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
-            Err(status) => Err(link.agent.explain(&status)),
-        }
+/// Says that a crontab has these jobs and no others, and returns a result for each one. This is safe to repeat.
+///
+/// Call it at the start, after each change, and every [`OFFER_INTERVAL`]. `crontab` has to stay the same across restarts,
+/// as an absolute path does. Only the end of a long name counts.
+pub async fn offer_jobs(
+    link: &mut Link,
+    crontab: &str,
+    jobs: Vec<v1::OfferedJob>,
+) -> anyhow::Result<Vec<v1::OfferResult>> {
+    let name = crontab.replace(char::is_control, "");
+    let start = name.ceil_char_boundary(name.len().saturating_sub(NOTE_BYTES_MAX));
+    let request =
+        v1::OfferJobsRequest { crontab: name[start..].into(), jobs, machine: String::new() };
+
+    link.repeat(Policy::Slow, async |link| {
+        let mut calls = link.agent.calls.clone();
+        let answer = long_call(&link.agent, calls.offer_jobs(request.clone())).await?;
+        repeatable(link, answer).map(|response| response.results)
     })
     .await
 }
@@ -68,6 +87,14 @@ pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Resul
 /// limit says that a change may still take effect.
 pub async fn limited_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Result<T, NoAgent> {
     if agent.waits_until.is_some() { Ok(call.await) } else { long_call(agent, call).await }
+}
+
+/// Returns the response of a change that is safe to repeat, even if its outcome is unknown.
+fn repeatable<T>(link: &Link, answer: Reply<T>) -> anyhow::Result<T> {
+    match answer {
+        Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
+        answer => response(&link.agent, answer),
+    }
 }
 
 async fn until_silent(agent: &Agent) {

@@ -19,12 +19,14 @@ pub use crate::text::{
     bytes_text, counted, escape, exactly, fence_fields, first_names, grouped, join_with_and,
     lasting, shell_word, to_json, without_codes,
 };
-pub use agent::{DrainLine, HolderLine, OtherGroup, describe_holders, run_result};
+pub use agent::{
+    DrainLine, HolderLine, OtherGroup, describe_holders, output_elsewhere, run_output, run_result,
+};
 pub use columns::{Columns, align};
 pub use human::{NO_MAJORITY, ONLY_IF_LOST};
 pub use lines::Lines;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};
-pub use stdout::{Stdout, has_failed, note_failure, print, try_print};
+pub use stdout::{Stdout, blocking, has_failed, note_failure, print, try_print};
 
 use crate::{Shutdown, args::Format, log, text::escape_lines};
 use bytes::Bytes;

@@ -2,11 +2,11 @@
 
 use super::{
     call::{FirstGrant, LockCall, NotGranted},
-    grants::{Grants, slot},
+    grants::{Grants, RunResult, slot},
     hold_calls::HoldCalls,
     hold_file::HoldFile,
     holds::{self, MemberHolds},
-    jobs::{self, announcer::Announcer, metrics::Waiter},
+    jobs::{self, announcer::Announcer, metrics::Waiter, request::JobRequest, run::to_failure},
     relayed::{self, QUORUM_WAIT, RelayedLock},
     releaser::Releaser,
     table::{LockTable, Usage},
@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 use roundelay::{
     Guard, LockError, LockName, Node,
     holds::HoldId,
-    jobs::{JobError, Request, Running, Turn},
+    jobs::{JobError, Running, Skip, Turn},
 };
 use roundelay_agent_core::{readiness::Need, session::Loss};
 use roundelay_client::api::{
@@ -101,12 +101,15 @@ impl Grant {
     pub(crate) fn due(&self, call: &LockCall) -> Option<v1::Due> {
         match self {
             Self::Own(_, job) => {
-                let describe = |previous| jobs::call::previous(previous, call.job.as_deref());
                 let job = job.as_ref()?;
+                let request = call.job.as_deref().map(JobRequest::current);
+                let describe = |previous| jobs::call::previous(previous, request.as_ref());
+                let schedule = job.stands_for().and_then(|slot| slot.schedule.as_ref());
                 Some(v1::Due {
                     previous: job.previous_attempt().map(describe),
                     scheduled_ms: job.stands_for().map(|slot| slot.time_ms),
                     attempt: job.stands_for().map_or(0, |slot| slot.attempt),
+                    timezone: schedule.map(|it| it.zone.to_string()).unwrap_or_default(),
                 })
             }
             Self::Relayed(lock) => lock.due.clone(),
@@ -114,14 +117,17 @@ impl Grant {
     }
 
     /// Releases the lock in any case. Fails if the result of its job may not be recorded.
-    pub(crate) async fn release(self, exit_code: Option<u32>) -> Result<(), Status> {
+    pub(crate) async fn release(self, result: Option<RunResult>) -> Result<(), Status> {
         let (guard, job) = match self {
             Self::Own(guard, job) => (guard, job),
-            Self::Relayed(lock) => return Box::pin(lock.release(exit_code)).await,
+            Self::Relayed(lock) => return Box::pin(lock.release(result)).await,
         };
 
-        let recorded = match job.zip(exit_code) {
-            Some((job, code)) => Box::pin(guard.finish_job(job, code)).await.map_err(unknown),
+        let recorded = match job.zip(result) {
+            Some((job, RunResult { exit_code, failure })) => {
+                let finish = guard.finish_job_with(job, exit_code, to_failure(failure));
+                Box::pin(finish).await.map_err(unknown)
+            }
             None => Ok(()),
         };
         // A take that is under way for an observer releases the guard when it ends.
@@ -283,11 +289,11 @@ impl Acquirer {
 
     /// Skips a job if this agent knows of its success, which needs no lock to confirm it.
     pub(crate) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
-        let Some(request) = &call.job else { return Ok(()) };
+        let Some(job) = &call.job else { return Ok(()) };
 
         let success = match self.group.route.upstream_if_observing() {
             Some(upstream) => Box::pin(jobs::call::success_at(upstream, &call.request)).await,
-            None => jobs::call::success_here(request, &call.lock, &self.node).await,
+            None => Box::pin(self.announcer(call, job).known_success()).await,
         };
         success.map_or(Ok(()), |success| Err(NotGranted::Skipped(success.into())))
     }
@@ -297,38 +303,75 @@ impl Acquirer {
             _ if !call.request.replaces.is_empty() => {
                 Ok(Box::pin(self.return_hold(call, &call.request.replaces)).await?)
             }
-            Some(request) => Box::pin(self.begin_job(call, request)).await,
+            Some(job) => Box::pin(self.begin_job(call, job)).await,
             None => Ok(Grant::Own(self.lock(call).await?.into(), None)),
         }
     }
 
-    async fn begin_job(&self, call: &LockCall, request: &Request) -> Result<Grant, NotGranted> {
-        let guard = self.lock_for_job(call, request).await?;
+    fn announcer<'a>(&'a self, call: &'a LockCall, job: &'a JobRequest) -> Announcer<'a> {
+        Announcer { call, job, node: &self.node, group: &self.group }
+    }
 
+    async fn begin_job(&self, call: &LockCall, job: &JobRequest) -> Result<Grant, NotGranted> {
+        let announcer = self.announcer(call, job);
+
+        loop {
+            let guard = self.lock_for_job(&announcer).await?;
+            let skip = match self.ask_for_turn(&announcer, &guard).await? {
+                Turn::Due(run) => return Ok(Grant::Own(guard.into(), Some(run))),
+                Turn::NotDue(skip) => skip,
+                _ => return Err(unavailable("the job cannot start now").into()),
+            };
+            let Skip::Early(until_ms) = *skip else { return Err(NotGranted::of(*skip, job)) };
+
+            // Other jobs may share the lock, and a run by hand needs it.
+            guard.release().await;
+            Box::pin(self.pause(&announcer, until_ms)).await?;
+        }
+    }
+
+    async fn ask_for_turn(&self, announcer: &Announcer<'_>, guard: &Guard) -> Result<Turn, Status> {
+        let call = announcer.call;
         let fence = guard.fence();
         self.grants.note_beginning(call, fence, true);
         let mut beginning = Beginning { acquirer: self, call, fence, is_answered: false };
 
-        if call.request.attempt > 0 {
-            tokio::select! {
-                withdrawn = self.node.withdraw_runs(request.clone(), fence) => withdrawn.map_err(jobs::call::explain)?,
-                // The next step reports the loss.
-                _ = guard.lost() => {}
+        // The previous holder may have given the job its time zone.
+        let prepare = async {
+            let request = announcer.request().await?;
+            if call.request.attempt > 0 {
+                self.node.withdraw_runs(request.clone(), fence).await?;
             }
-        }
-        let turn = guard.begin_request_after(request.clone(), call.job_age()).await;
-        beginning.is_answered = !matches!(turn, Err(JobError::Lost));
+            Ok::<_, JobError>(request)
+        };
+        let request = tokio::select! {
+            request = prepare => request,
+            _ = guard.lost() => Err(JobError::Lost),
+        };
+        let request = request.map_err(jobs::call::explain)?;
 
-        match turn.map_err(jobs::call::explain)? {
-            Turn::Due(job) => Ok(Grant::Own(guard.into(), Some(job))),
-            Turn::NotDue(skip) => Err(NotGranted::of(*skip, request)),
-            _ => Err(unavailable("the job cannot start now").into()),
+        let turn = guard.begin_request_after(request, call.job_age()).await;
+        beginning.is_answered = !matches!(turn, Err(JobError::Lost));
+        turn.map_err(jobs::call::explain)
+    }
+
+    /// Waits until the next attempt may start (J22), unless the call ends before.
+    async fn pause(&self, announcer: &Announcer<'_>, until_ms: u64) -> Result<(), NotGranted> {
+        let left = Duration::from_millis(until_ms.saturating_sub(announcer.now_ms()));
+        if announcer.call.wait().is_some_and(|wait| wait < left) {
+            return Err(NotGranted::of(Skip::Early(until_ms), announcer.job));
+        }
+
+        let _waiter = Waiter::new(&self.grants.job_waiters);
+        tokio::select! {
+            ended = announcer.until_ended() => Err(ended),
+            () = sleep(left) => Ok(()),
         }
     }
 
     /// Waits for the lock of a job, or for its result. All waiters learn that together.
-    async fn lock_for_job(&self, call: &LockCall, request: &Request) -> Result<Guard, NotGranted> {
-        let announcer = Announcer { call, request, node: &self.node, group: &self.group };
+    async fn lock_for_job(&self, announcer: &Announcer<'_>) -> Result<Guard, NotGranted> {
+        let call = announcer.call;
         if let Err(skipped) = self.check_due(call).await {
             announcer.ended(false).await;
             return Err(skipped);

@@ -1,11 +1,14 @@
 //! One `Lock` call of a client: its validated request, and the channel for its events.
 
-use super::{jobs, owner::Owner};
+use super::{
+    jobs::{self, request::JobRequest},
+    owner::Owner,
+};
 use futures_util::Stream;
 use roundelay::{
     Access, LockName, Name, Node, Time,
     holds::{HoldError, HoldId, TTLS},
-    jobs::{Request, Skip},
+    jobs::Skip,
 };
 use roundelay_agent_core::{
     attempt::Attempt,
@@ -47,7 +50,7 @@ pub(crate) struct LockCall {
     pub(crate) lock: LockName,
     pub(crate) access: Access,
     pub(crate) owner: Owner,
-    pub(crate) job: Option<Box<Request>>,
+    pub(crate) job: Option<Box<JobRequest>>,
     /// Whether the client wants a detached hold.
     pub(crate) is_detached: bool,
     started: Instant,
@@ -337,8 +340,8 @@ impl Stream for LockEvents {
 
 impl NotGranted {
     /// The end of a call that does not run its job.
-    pub(crate) fn of(skip: Skip, request: &Request) -> Self {
-        jobs::call::answer(skip, request).map_or_else(Self::Failed, |run| Self::Skipped(run.into()))
+    pub(crate) fn of(skip: Skip, job: &JobRequest) -> Self {
+        jobs::call::answer(skip, job).map_or_else(Self::Failed, |run| Self::Skipped(run.into()))
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     call::{FirstGrant, LockCall},
     endings::Ending,
     fencing::agent_id,
-    grants::{Order, Parting, Release, Work},
+    grants::{Order, Parting, Release, RunResult, Work},
     holds::is_broken,
     local_holds::{RenewedHold, State},
 };
@@ -455,7 +455,7 @@ impl Driver<'_> {
         }
 
         let parting = match self.work() {
-            Some(Work::Ended { parting, .. }) if !self.is_lost => parting,
+            Some(Work::Ended { parting, .. }) if !self.is_lost => *parting,
             _ => Parting::Lost,
         };
         let released_ns = (parting != Parting::Lost).then(|| now().as_nanos());
@@ -473,32 +473,34 @@ impl Driver<'_> {
     fn has_unused_run(&self) -> bool {
         match &self.greeting {
             Some((due, _)) => due.is_some(),
-            None => self.call.job.is_some() && self.work() == Some(Work::Declined),
+            None => self.call.job.is_some() && matches!(self.work(), Some(Work::Declined)),
         }
     }
 
-    fn work(&self) -> Option<Work> {
-        self.release.as_ref().map(|release| release.work)
+    fn work(&self) -> Option<&Work> {
+        self.release.as_ref().map(|release| &release.work)
     }
 
     /// Records the result of a job while its lock is still held. Fails if it may not be recorded.
     async fn record_and_release_grant(&mut self) -> Result<(), Status> {
-        let exit_code = match self.work() {
-            Some(Work::Ended { exit_code, .. }) => exit_code,
+        let result = match self.work() {
+            Some(Work::Ended { result, .. }) => result.clone(),
             Some(Work::Declined) | None => None,
         };
+        let exit_code = result.as_ref().map(|result| result.exit_code);
         if let (Some(job), Some(code @ 1..)) = (&self.call.job, exit_code) {
             let events = &self.acquirer.group.events;
-            events.job_failed(job.job.as_str(), job.call.machine.as_str(), self.first.fence, code);
+            let machine = job.own.call.machine.as_str();
+            events.job_failed(job.own.job.as_str(), machine, self.first.fence, code);
         }
 
         // The grant that has begun a job records its result, but is gone once the lock has been a hold.
         if let Some(grant) = self.grant.take_if(|grant| grant.due(self.call).is_some()) {
-            return grant.release(exit_code).await;
+            return grant.release(result).await;
         }
 
-        let recorded = match exit_code.filter(|_| self.call.request.job.is_some()) {
-            Some(exit_code) => Box::pin(self.finish_job(exit_code)).await,
+        let recorded = match result.filter(|_| self.call.request.job.is_some()) {
+            Some(result) => Box::pin(self.finish_job(result)).await,
             None => Ok(()),
         };
         match self.grant.take() {
@@ -507,12 +509,13 @@ impl Driver<'_> {
         }
     }
 
-    async fn finish_job(&mut self, exit_code: u32) -> Result<(), Status> {
+    async fn finish_job(&mut self, result: RunResult) -> Result<(), Status> {
         let request = v1::FinishJobRequest {
             lock: self.call.lock.to_string(),
             fence: self.first.fence,
-            exit_code,
+            exit_code: result.exit_code,
             duration_ms: self.first.held_ms(),
+            failure: result.failure,
         };
 
         let finished =

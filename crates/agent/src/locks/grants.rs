@@ -90,12 +90,18 @@ pub(crate) struct Release {
 }
 
 /// What a client has done under its lock.
-#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
     /// The client has not started.
     Declined,
-    /// The exit code is the result of the job, if the lock has one.
-    Ended { exit_code: Option<u32>, parting: Parting },
+    /// The result counts only if the lock has a job.
+    Ended { result: Option<RunResult>, parting: Parting },
+}
+
+/// How the run of a job has ended.
+#[derive(Clone)]
+pub(crate) struct RunResult {
+    pub(crate) exit_code: u32,
+    pub(crate) failure: Option<v1::RunFailure>,
 }
 
 /// How a client leaves its lock.
@@ -108,7 +114,7 @@ pub(crate) enum Parting {
 }
 
 impl Work {
-    pub(crate) fn of(request: &v1::UnlockRequest) -> Self {
+    pub(crate) fn of(request: v1::UnlockRequest) -> Self {
         let parting = if request.is_lost {
             Parting::Lost
         } else if request.leaves_processes {
@@ -116,7 +122,10 @@ impl Work {
         } else {
             Parting::Orderly
         };
-        Self::Ended { exit_code: request.exit_code, parting }
+
+        let failure = request.failure;
+        let result = request.exit_code.map(|exit_code| RunResult { exit_code, failure });
+        Self::Ended { result, parting }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{
     grants::{Grants, slot},
+    jobs::run::to_failure,
     owner::{Owner, note_text},
 };
 use crate::group::{
@@ -122,12 +123,14 @@ impl MemberHolds {
     }
 
     pub(crate) async fn finish_job(&self, request: v1::FinishJobRequest) -> Result<(), Status> {
-        let v1::FinishJobRequest { lock, fence, exit_code, duration_ms } = request;
+        let v1::FinishJobRequest { lock, fence, exit_code, duration_ms, failure } = request;
         let lock = lock_name(&lock).map_err(invalid)?;
         let outcome = Outcome { duration_ms, exit_code };
+        let failure = to_failure(failure);
 
         // A newcomer may not have the record yet, so another member is worth a try.
-        let finish = async { Ok(self.node.finish_job_of(lock, fence, outcome).await) };
+        let finish =
+            async { Ok(self.node.finish_job_of_with(lock, fence, outcome, failure).await) };
         self.in_group(finish).await?.map_err(|error| match error {
             JobError::Unsaved(_) => with_outcome(Code::DataLoss, error, UNKNOWN),
             _ => unknown(error),

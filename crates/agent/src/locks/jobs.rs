@@ -2,14 +2,18 @@
 //!
 //! `call` validates a call and words its answers. `list` describes the jobs, with the times and findings of `health`.
 //! `announcer` tells the group of a call. `dropped` finds the times without a run. `steering` pauses jobs and adds reports to their runs.
+//! `request` gives a call its time zone, `commands` compares the commands of this machine, and `offers` serves crontabs.
 
 pub(crate) mod announcer;
 pub(crate) mod call;
+pub(crate) mod commands;
 mod dropped;
 mod health;
 pub(crate) mod list;
 pub(crate) mod metrics;
-mod run;
+pub(crate) mod offers;
+pub(crate) mod request;
+pub(crate) mod run;
 pub(crate) mod steering;
 
 use roundelay::{

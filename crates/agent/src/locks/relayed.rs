@@ -4,7 +4,10 @@
 //! lock before its own deadline only on request: if it loses the observer, the client may still
 //! run (H11).
 
-use super::call::{FirstGrant, LockCall, NotGranted};
+use super::{
+    call::{FirstGrant, LockCall, NotGranted},
+    grants::RunResult,
+};
 use crate::group::{
     GroupState,
     observer::{ANSWER_TIMEOUT, no_member, relay_error},
@@ -186,6 +189,7 @@ impl RelayedLock {
                 Some(Kind::Granted(granted)) => break granted,
                 Some(Kind::Due(job)) => due = Some(job),
                 Some(Kind::Skipped(success)) => return Err(NotGranted::Skipped(success.into())),
+                Some(warning @ Kind::Warning(_)) => _ = call.try_send(warning),
                 Some(Kind::Waiting(waiting)) if waiting.within_ms > 0 => {
                     call.announce_delay(Duration::from_millis(waiting.within_ms).max(SLOW_TIMEOUT));
                 }
@@ -222,9 +226,12 @@ impl RelayedLock {
     }
 
     /// Releases the lock. Fails if the result of its job may not be recorded.
-    pub(super) async fn release(mut self, exit_code: Option<u32>) -> Result<(), Status> {
+    pub(super) async fn release(mut self, result: Option<RunResult>) -> Result<(), Status> {
+        let exit_code = result.as_ref().map(|result| result.exit_code);
+        let failure = result.and_then(|result| result.failure);
         let request =
-            v1::UnlockRequest { ticket: self.granted.ticket, exit_code, ..<_>::default() };
+            v1::UnlockRequest { ticket: self.granted.ticket, exit_code, failure, ..<_>::default() };
+
         let limit = if exit_code.is_some() { SLOW_TIMEOUT } else { ANSWER_TIMEOUT };
         let error = match timeout(limit, self.calls.unlock(request)).await {
             Ok(Ok(_)) => return Ok(()),

@@ -7,6 +7,7 @@ use super::{
     driver::Driver,
     grants::Grants,
     holds::{is_broken, with_validity},
+    jobs::commands::Commands,
     local_holds::LocalHolds,
     renewer, stuck,
 };
@@ -50,6 +51,7 @@ pub(crate) struct LockSessions {
     holds: Arc<LocalHolds>,
     grants: Arc<Grants>,
     drain: Arc<Drain>,
+    commands: Commands,
     phase: watch::Sender<Phase>,
 }
 
@@ -72,6 +74,7 @@ impl LockSessions {
             acquirer,
             grants,
             drain,
+            commands: Commands::default(),
             phase: watch::Sender::new(Phase::Serving),
         }
     }
@@ -295,6 +298,10 @@ impl LockSessions {
             return Ok(None);
         }
 
+        if let Some(job) = &call.job {
+            self.commands.note_call(job);
+        }
+
         let is_new_here = !call.request.relayed && !call.request.nested;
         let acquired = tokio::select! {
             biased;
@@ -307,11 +314,19 @@ impl LockSessions {
         };
 
         match acquired {
-            Ok(grant) => Ok(Some(grant)),
+            Ok(grant) => {
+                if let Some(job) = &call.job {
+                    self.commands.note_run(job, grant.fence());
+                }
+                Ok(Some(grant))
+            }
             Err(NotGranted::Failed(error)) => {
                 Err(Box::pin(self.add_local_reason(call, error)).await)
             }
             Err(NotGranted::Skipped(success)) => {
+                if let Some(job) = &call.job {
+                    self.commands.check_skip(job, &success)?;
+                }
                 call.try_send(Kind::Skipped(*success));
                 Ok(None)
             }

@@ -4,7 +4,7 @@ use super::{health::Findings, labels::Labels};
 use crate::{event_log::Level, health::jobs::findings_of};
 use roundelay::host::clock::wall_ms;
 use roundelay_client::api::v1;
-use roundelay_program::output::{exactly, run_result};
+use roundelay_program::output::{exactly, output_elsewhere, run_output, run_result};
 use serde::Serialize;
 
 /// The most jobs on the page.
@@ -31,6 +31,8 @@ struct Job {
     findings: Findings,
     /// The newest first.
     runs: Vec<Run>,
+    /// Where to find the output of the last failed run, if that has none here.
+    output_elsewhere: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -41,6 +43,7 @@ struct Run {
     result: String,
     level: Level,
     out_of_turn: bool,
+    output: Option<String>,
 }
 
 /// Selects the jobs for the page.
@@ -79,6 +82,7 @@ fn job(job: &v1::JobInfo, labels: &Labels) -> Job {
         next_ms: job.next_ms.filter(|_| job.paused_ms.is_none()),
         findings: Findings::new(findings_of(job).collect(), labels),
         runs: runs.collect(),
+        output_elsewhere: output_elsewhere(history),
     }
 }
 
@@ -112,5 +116,6 @@ fn run(run: &v1::Run, is_running: bool) -> Run {
         result: run_result(run, is_running),
         level,
         out_of_turn: run.out_of_turn,
+        output: run.output.as_deref().map(run_output),
     }
 }

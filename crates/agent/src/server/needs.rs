@@ -9,7 +9,7 @@ pub(super) fn of(call: &str) -> Option<Need> {
         "Lock" | "Detach" => Need::Grant,
         "Send" | "SendStream" | "Renew" | "Release" | "Break" | "BreakHolder" | "TakeHold"
         | "RenewHolds" | "EndHold" | "FinishJob" | "WithdrawRun" | "ForgetJob" | "PauseJob"
-        | "Resize" => Need::Write,
+        | "OfferJobs" | "Resize" => Need::Write,
         "Publish" | "PublishStream" | "ChangeValue" => Need::Publish,
         // Only the request shows whether the call needs more.
         "Retain" => Need::RetainConfirmed,

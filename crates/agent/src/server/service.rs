@@ -178,6 +178,15 @@ impl Service {
         Ok(answer)
     }
 
+    async fn offer_jobs_here(
+        &self,
+        request: v1::OfferJobsRequest,
+    ) -> Result<v1::OfferJobsResponse, Status> {
+        let member = self.member().await?;
+        let machines = self.calls.status.roster.list().await.members;
+        jobs::offers::offer(member, request, machines).await
+    }
+
     async fn locks_here(&self, request: v1::LocksRequest) -> Result<v1::LocksResponse, Status> {
         let Calls { group, table, .. } = &*self.calls;
         if request.own {
@@ -244,7 +253,7 @@ impl v1::agent_server::Agent for Service {
     async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
         let ticket = request.get_ref().ticket;
         Confinement::of(&request).check_ticket(ticket)?;
-        self.release_grant(ticket, Work::of(request.get_ref())).await
+        self.release_grant(ticket, Work::of(request.into_inner())).await
     }
 
     async fn decline(&self, request: Request<v1::DeclineRequest>) -> Reply<v1::UnlockResponse> {
@@ -442,6 +451,20 @@ impl v1::agent_server::Agent for Service {
 
         let relayed = |mut member: Client, request| async move { member.pause_job(request).await };
         self.change_at_member(request, jobs::steering::pause, relayed).await
+    }
+
+    async fn offer_jobs(
+        &self,
+        request: Request<v1::OfferJobsRequest>,
+    ) -> Reply<v1::OfferJobsResponse> {
+        let mut request = request.into_inner();
+        if request.machine.is_empty() {
+            request.machine = self.calls.node.name().to_string();
+        }
+
+        let own = |request| self.offer_jobs_here(request);
+        let relayed = |mut member: Client, request| async move { member.offer_jobs(request).await };
+        self.route().call(Policy::Write, request, own, relayed).await
     }
 
     async fn report_leftover(

@@ -1,16 +1,21 @@
 //! The call of a job, as clients and agents both read it.
 
-use super::{PERIODS, refused, v1};
+use super::{
+    PERIODS, refused,
+    v1::{self, job::Origin},
+};
 use roundelay::{
     LockName, Name,
     calendar::{Calendar, Zone},
     jobs::{Call, Request, Timing},
 };
-use std::{fmt::Display, num::NonZeroU32, time::Duration};
+use std::{env, fmt::Display, num::NonZeroU32, time::Duration};
 use tonic::{Code, Status, metadata::MetadataValue};
 
 /// The metadata key under which an error says why a job does not run.
 const WITHHELD: &str = "roundelay-job";
+/// The variable with which a crontab names its time zone.
+const ZONE_VARIABLE: &str = "CRON_TZ";
 
 /// Why a call does not run its job, although that has not succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,15 +32,25 @@ pub enum Withheld {
     Settled,
     /// The run would start too long after its time.
     Late,
+    /// The caller repeats, and its machine has already tried this time.
+    Tried,
 }
 
 impl Withheld {
     /// Returns the reason in the error of a `Lock` call, if it has one.
     pub fn of(error: &Status) -> Option<Self> {
         let word = error.metadata().get(WITHHELD)?;
-        [Self::Paused, Self::New, Self::Exhausted, Self::Broken, Self::Settled, Self::Late]
-            .into_iter()
-            .find(|it| word == it.word())
+        [
+            Self::Paused,
+            Self::New,
+            Self::Exhausted,
+            Self::Broken,
+            Self::Settled,
+            Self::Late,
+            Self::Tried,
+        ]
+        .into_iter()
+        .find(|it| word == it.word())
     }
 
     /// Returns the error that ends a call for this reason.
@@ -54,7 +69,27 @@ impl Withheld {
             Self::Broken => "broken",
             Self::Settled => "settled",
             Self::Late => "late",
+            Self::Tried => "tried",
         }
+    }
+}
+
+impl Origin {
+    /// Returns whether the time zone that a job already has takes precedence.
+    pub fn yields_to_job(self) -> bool {
+        matches!(self, Self::Machine | Self::Job)
+    }
+}
+
+/// Returns the time zone for a caller that has no option for it, and where that comes from.
+pub fn default_zone() -> Result<(Zone, Origin), String> {
+    match env::var(ZONE_VARIABLE).ok().filter(|text| !text.is_empty()) {
+        Some(text) => Zone::new(&text)
+            .map(|zone| (zone, Origin::Variable))
+            .map_err(|error| format!("cannot use {ZONE_VARIABLE}: {error}")),
+        None => Zone::local()
+            .map(|zone| (zone, Origin::Machine))
+            .map_err(|error| format!("cannot use the time zone of this machine: {error}")),
     }
 }
 
@@ -77,6 +112,9 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
     }
     if job.max_delay_ms.is_some_and(|ms| !PERIODS.contains(&Duration::from_millis(ms))) {
         return Err("a maximum delay must be between 1 second and 366 days".into());
+    }
+    if Duration::from_millis(job.retry_delay_ms) > *PERIODS.end() {
+        return Err("the pause before the next attempt must be at most 366 days".into());
     }
 
     let kinds =
@@ -104,5 +142,6 @@ pub fn request(job: &v1::Job, lock: &LockName) -> Result<Request, String> {
     request.attempts = NonZeroU32::new(job.attempts);
     request.max_delay_ms = job.max_delay_ms;
     request.repeats = job.repeats;
+    request.retry_delay_ms = job.retry_delay_ms;
     Ok(request)
 }

@@ -19,6 +19,10 @@ pub(super) struct LockDelay {
 }
 
 impl Waiter for LockDelay {
+    fn on_warning(&self, text: String) {
+        tracing::warn!(target: LOG_TARGET, "{text}");
+    }
+
     async fn on_delay(&self, agent: &Agent) {
         let Self { lock, guards } = self;
 

@@ -3,7 +3,7 @@
 use super::{millis, non_empty};
 use crate::{
     Error, Guard, LockBuilder,
-    api::{readiness::Subject, v1},
+    api::{jobs::default_zone, readiness::Subject, v1},
     calls::ask,
     connection::Misconfigured,
     doubt::{doubt_of, settle},
@@ -11,7 +11,6 @@ use crate::{
     locking::NotRun,
 };
 use futures_util::future::BoxFuture;
-use roundelay::calendar::Zone;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Says when a job is due.
@@ -89,6 +88,8 @@ pub struct Run {
     pub out_of_turn: bool,
     /// Whether somebody has broken its lock.
     pub broken: bool,
+    /// The end of its output, if it is the last run that has failed with `--keep-output`. Only a history has it.
+    pub output: Option<String>,
 }
 
 /// The options of [`Client::job`](crate::Client::job).
@@ -102,8 +103,7 @@ pub struct JobBuilder {
 
 impl JobBuilder {
     pub(super) fn new(lock: LockBuilder, schedule: Schedule) -> Self {
-        let timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
-        let mut job = v1::Job { timezone, ..<_>::default() };
+        let mut job = v1::Job::default();
         match schedule {
             Schedule::Every(period) => job.every_ms = millis(period),
             Schedule::Cron(expression) => job.schedule = expression,
@@ -118,7 +118,9 @@ impl JobBuilder {
         self
     }
 
-    /// Sets the time zone of the schedule, such as `Europe/Berlin`. The default is that of this machine.
+    /// Sets the time zone of the schedule, such as `Europe/Berlin`.
+    ///
+    /// The default is `$CRON_TZ`, or else the zone that the job already has, or else that of this machine.
     pub fn timezone(mut self, zone: &str) -> Self {
         self.job.timezone = zone.into();
         self
@@ -127,6 +129,14 @@ impl JobBuilder {
     /// Limits the runs for one time, on all machines together.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.job.attempts = attempts;
+        self
+    }
+
+    /// Waits this long after a failed run, and twice as long after each further one for the same time.
+    ///
+    /// The turn is [withheld](Turn::Withheld) if the pause would last until the next time, or beyond the time limit.
+    pub fn retry_delay(mut self, delay: Duration) -> Self {
+        self.job.retry_delay_ms = millis(delay);
         self
     }
 
@@ -155,6 +165,18 @@ impl JobBuilder {
     }
 
     async fn call(mut self) -> Result<Turn, Error> {
+        if self.job.timezone.is_empty() {
+            match default_zone() {
+                Ok((zone, origin)) => {
+                    self.job.timezone = zone.name().to_string();
+                    self.job.timezone_origin = origin.into();
+                }
+                // Only a schedule needs a zone.
+                Err(_) if self.job.schedule.is_empty() => {}
+                Err(reason) => return Err(Error::of(Misconfigured::new(reason))),
+            }
+        }
+
         self.lock.message.job = Some(self.job);
         match self.lock.acquire().await.map_err(anyhow::Error::downcast) {
             Ok(guard) => Ok(Turn::Due(guard)),
@@ -226,6 +248,7 @@ pub(super) fn to_run(run: v1::Run) -> Run {
         next_due: run.next_due_ms.map(to_time),
         out_of_turn: run.out_of_turn,
         broken: run.broken,
+        output: run.output,
     }
 }
 

@@ -223,7 +223,7 @@ impl LockCall {
                 let v1::Lost { reason, deadline_ns, .. } = lost;
                 Some(CallEvent::Lost { reason, deadline: Some(Duration::from_nanos(deadline_ns)) })
             }
-            Kind::Waiting(_) | Kind::Due(_) | Kind::Skipped(_) => None,
+            Kind::Waiting(_) | Kind::Due(_) | Kind::Skipped(_) | Kind::Warning(_) => None,
         }
     }
 

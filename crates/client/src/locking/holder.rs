@@ -34,6 +34,8 @@ pub struct Holder {
     pub has_resumed: bool,
     /// Set if processes that have inherited the grant go on after its release.
     pub leaves_processes: bool,
+    /// The details for the release, if the run of a job has failed.
+    pub failure: Option<v1::RunFailure>,
 }
 
 impl Holder {
@@ -106,6 +108,7 @@ impl Holder {
             exit_code: exit_code.map(u32::from),
             is_lost: self.lost.is_some(),
             leaves_processes: self.leaves_processes,
+            failure: self.failure.take(),
         };
         let mut patience = pin!(patience);
 
@@ -117,8 +120,8 @@ impl Holder {
             };
 
             let agent = &mut self.call.agent;
-            let answer =
-                timeout(limit, agent.calls.unlock(v1::UnlockRequest { ticket, ..request })).await;
+            let request = v1::UnlockRequest { ticket, ..request.clone() };
+            let answer = timeout(limit, agent.calls.unlock(request)).await;
             let Err(status) = answer.map_err(|_| agent.silent().to_string())? else {
                 return Ok(());
             };

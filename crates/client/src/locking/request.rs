@@ -66,6 +66,9 @@ pub trait Waiter: Send + Sync + 'static {
 
     fn on_outage(&self, _: &anyhow::Error) {}
 
+    /// Gets a text of the agent about the call of a job.
+    fn on_warning(&self, _: String) {}
+
     /// Runs beside an attempt that has waited for a while.
     fn on_delay(&self, _: &Agent) -> impl Future<Output = ()> {
         async {}
@@ -291,6 +294,7 @@ impl<W: Waiter> Request<W> {
                 Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
                 // The command has not started, so the request can be repeated.
                 Some(Kind::Lost(lost)) => return Err(Postponed(lost.reason.into()).into()),
+                Some(Kind::Warning(text)) => self.waiter.on_warning(text),
                 Some(Kind::Waiting(_)) | None => {}
             }
 
@@ -309,6 +313,7 @@ impl<W: Waiter> Request<W> {
                 lost: None,
                 has_resumed: false,
                 leaves_processes: false,
+                failure: None,
             });
         }
         Err(stopped(&agent))

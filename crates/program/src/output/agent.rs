@@ -1,6 +1,6 @@
 //! The texts that both an agent and its commands print: about other groups, drains and holders.
 
-use crate::text::{escape, fence_fields, lasting};
+use crate::text::{escape, escape_lines, fence_fields, lasting};
 use roundelay_client::{
     api::v1,
     description::{Description, observed},
@@ -216,6 +216,28 @@ pub fn run_result(run: &v1::Run, is_running: bool) -> String {
         None if run.broken => "stopped by unlock --break".into(),
         None => "did not report back".into(),
     }
+}
+
+/// Prepares the output of a run for people. It keeps its line breaks, and other control characters are escaped.
+pub fn run_output(output: &str) -> String {
+    if output.is_empty() {
+        "(no output)".into()
+    } else {
+        escape_lines(&output.replace('\t', "    "))
+    }
+}
+
+/// Says where to find the output of the last failed run in a history, if the group does not have it.
+pub fn output_elsewhere(history: &[v1::Run]) -> Option<String> {
+    let failed = history.iter().rfind(|run| run.exit_code.is_some_and(|code| code != 0))?;
+    let machine = escape(&failed.machine);
+
+    failed.output.is_none().then(|| {
+        format!(
+            "The output of the last failed run is only on {machine}: see the log of the service there, or the mail of \
+             cron. With --keep-output, it appears here."
+        )
+    })
 }
 
 /// Describes the holders, if there are any: "held by web2 for 3 min; 1 other client waits".

@@ -66,8 +66,9 @@ pub fn has_failed() -> bool {
     HAS_FAILED.load(Ordering::Relaxed)
 }
 
+/// Repeats a write until the stream has room, because another process may have made it non-blocking.
 #[expect(clippy::disallowed_methods, reason = "a simulated process has no standard output")]
-fn blocking<T>(mut attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub fn blocking<T>(mut attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match attempt() {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => thread::sleep(RETRY_DELAY),

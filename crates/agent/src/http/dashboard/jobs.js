@@ -16,7 +16,7 @@ const took = (ms) => (ms < 1000 ? `${ms} ms` : lasting(ms));
  * @param {Job} job
  * @param {Set<string>} opened the jobs whose history is open, which outlasts a change of the job
  */
-function history(group, { name, runs }, opened) {
+function history(group, { name, runs, output_elsewhere }, opened) {
   const rows = table(["Started", "Machine", "Took", "Result"], (/** @type {Run} */ run) => [
     group.facts.clock(run.called_ms) + (run.out_of_turn ? ", with --now" : ""),
     chip(group, run.machine),
@@ -27,7 +27,27 @@ function history(group, { name, runs }, opened) {
 
   const marks = h("span", { class: "marks", "aria-hidden": "true" }, ...runs.toReversed().map((run) => h("i", { class: run.level })));
   const ontoggle = () => (details.open ? opened.add(name) : opened.delete(name));
-  const details = h("details", { open: opened.has(name) ? "" : null, ontoggle }, h("summary", {}, "History", marks), rows);
+  const details = h("details", { open: opened.has(name) ? "" : null, ontoggle }, h("summary", {}, "History", marks), rows,
+    output_elsewhere ? h("p", { class: "none" }, output_elsewhere) : "");
+  return details;
+}
+
+/**
+ * The end of the output of a failed run, if the group has one.
+ * @param {Group} group
+ * @param {Job} job
+ * @param {Set<string>} opened
+ */
+function output(group, { name, runs }, opened) {
+  const run = runs.find((it) => it.output);
+  if (!run) return "";
+
+  // No name of a job has a line break.
+  const key = `${name}\noutput`;
+  const ontoggle = () => (details.open ? opened.add(key) : opened.delete(key));
+  const details = h("details", { open: opened.has(key) ? "" : null, ontoggle },
+    h("summary", {}, `Output of the failed run of ${group.facts.clock(run.called_ms)} on `, chip(group, run.machine)),
+    h("pre", { class: "text output" }, run.output));
   return details;
 }
 
@@ -48,6 +68,7 @@ function jobItem(group, job, opened) {
       last ? fact("Last run", moment(last.called_ms), " on ", chip(group, last.machine), `: ${last.result}`) : fact("Last run", "never"),
       job.next_ms === null ? "" : fact("Next run", moment(job.next_ms, "due now")),
       job.lock === job.name ? "" : fact("Lock", job.lock)),
+    output(group, job, opened),
     history(group, job, opened));
 }
 

@@ -55,6 +55,7 @@ export interface Run {
   result: string;
   level: Level;
   out_of_turn: boolean;
+  output: string | null;
 }
 
 export interface Job {
@@ -67,6 +68,7 @@ export interface Job {
   findings: Finding[];
   lines: FindingLine[];
   runs: Run[];
+  output_elsewhere: string | null;
 }
 
 export interface TopicLine { topic: string; origin: string; time_ms: number; text: string }

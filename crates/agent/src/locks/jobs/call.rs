@@ -1,21 +1,18 @@
 //! The call of a job: its validation, and the answers for a caller that does not run it.
 
-use super::{format_time, health::agree, jobs_command, run::to_api, timing_of};
+use super::{
+    format_time, health::agree, jobs_command, request::JobRequest, run::to_api, timing_of,
+};
 use crate::group::{
     observer::{ANSWER_TIMEOUT, Upstream},
     route::RETRY_DELAY,
 };
 use roundelay::{
     LockName, Node,
-    calendar::Zone,
     jobs::{Attempt, Cause, Job, JobError, Request, Skip, Timing},
 };
 use roundelay_client::{
-    api::{
-        UNKNOWN, invalid,
-        jobs::{self, Withheld},
-        refused, v1, with_outcome,
-    },
+    api::{UNKNOWN, invalid, jobs::Withheld, refused, v1, with_outcome},
     explanation::Explanation,
 };
 use roundelay_program::output::exactly;
@@ -28,7 +25,7 @@ pub(crate) fn complete(
     call: &mut v1::LockRequest,
     lock: &LockName,
     node: &Node,
-) -> Result<Option<Box<Request>>, Status> {
+) -> Result<Option<Box<JobRequest>>, Status> {
     let Some(job) = &mut call.job else { return Ok(None) };
 
     let now_ms = node.job_call(Duration::ZERO).time_ms;
@@ -38,17 +35,14 @@ pub(crate) fn complete(
         job.age_ms = now_ms.saturating_sub(called_ms);
         job.age_clock_ns = None;
     }
-    if job.timezone.is_empty() {
-        job.timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
-    }
-    let request = jobs::request(job, lock).map_err(invalid)?;
+    let request = JobRequest::new(job, lock).map_err(invalid)?;
 
     let is_try = call.wait_ms == Some(0) && !call.relayed && call.resume.is_empty() && !job.now;
     if call.shared || call.permits > 0 || is_try {
         return Err(invalid("a job has to wait for its lock, and hold it exclusively"));
     }
 
-    let longest = request.longest_wait().map(|longest| longest.as_millis() as u64);
+    let longest = request.own.longest_wait().map(|longest| longest.as_millis() as u64);
     call.wait_ms = call.wait_ms.into_iter().chain(longest).min();
     Ok(Some(request.into()))
 }
@@ -77,18 +71,13 @@ fn early_skip(job: &Job, request: &Request, lock: &LockName) -> Option<Skip> {
     job.skip_without_lock(request).filter(|skip| job.allows(lock) && *skip != Skip::Late)
 }
 
-/// Returns the success that makes a call unnecessary, if this member knows one.
-pub(crate) async fn success_here(
-    request: &Request,
-    lock: &LockName,
-    node: &Node,
-) -> Option<v1::Run> {
-    let job = node.job(request.job.clone()).await?;
-    let Skip::Done(success) = early_skip(&job, request, lock)? else { return None };
+/// Returns the success that makes a call unnecessary, if the job has one.
+pub(crate) fn success_in(job: Option<&Job>, request: &Request, lock: &LockName) -> Option<v1::Run> {
+    let Skip::Done(success) = early_skip(job?, request, lock)? else { return None };
     Some(skipped(&success, request))
 }
 
-/// Like [`success_here`], at the member of an observer.
+/// Like [`success_in`], at the member of an observer.
 pub(crate) async fn success_at(upstream: &Upstream, call: &v1::LockRequest) -> Option<v1::Run> {
     let call = Some(v1::LockRequest { relayed: true, ..call.clone() });
     let mut calls = upstream.current()?.calls;
@@ -112,10 +101,15 @@ pub(crate) fn explain(error: JobError) -> Status {
 }
 
 /// Returns the last event of a skipped call, which is the success, or else its error.
-pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
+pub(crate) fn answer(skip: Skip, job: &JobRequest) -> Result<v1::Run, Status> {
+    let request = &job.current();
     let command = |flag| jobs_command(request.job.as_str(), flag);
     let time = |time_ms| format_time(time_ms, request.schedule());
     let own_time = || time(request.scheduled_ms().unwrap_or(request.call.time_ms));
+    let once_more = |cause: String| {
+        let history = command("");
+        now().map(|now| format!("{cause}; {history} lists the runs, and {now} runs it once more"))
+    };
 
     let (reason, text) = match skip {
         Skip::Done(success) => return Ok(skipped(&success, request)),
@@ -128,14 +122,16 @@ pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
             let first = time(announcement.first_ms);
             (Withheld::New, format!("it is new, and runs for the first time at {first}").into())
         }
-        Skip::Exhausted(last) => {
-            let cause = format!(
-                "all attempts for {} have failed, the last one on {}; {} lists them",
-                time(last.slot_ms()),
-                last.run.call.machine,
-                command("")
-            );
-            (Withheld::Exhausted, now().map(|now| format!("{cause}, and {now} runs it once more")))
+        Skip::Exhausted(last) => (Withheld::Exhausted, once_more(exhausted(&last, request))),
+        Skip::Early(until_ms) => {
+            let next = time(until_ms);
+            let cause =
+                format!("the next attempt may start at {next}, and this call cannot wait so long");
+            (Withheld::Exhausted, once_more(cause))
+        }
+        Skip::Tried(_) => {
+            let cause = format!("this machine has already tried the run for {}", own_time());
+            (Withheld::Tried, once_more(cause))
         }
         Skip::Broken(broken) => {
             let run =
@@ -154,17 +150,40 @@ pub(crate) fn answer(skip: Skip, request: &Request) -> Result<v1::Run, Status> {
                 settled(cause).map(|cause| format!("{} needs no run, because {cause}", own_time())),
             )
         }
-        Skip::Late => {
-            let delay = exactly(request.max_delay_ms.unwrap_or(0));
-            let end = Explanation::either("(--max-delay); --now", "(`max_delay`); `Schedule::Now`");
-            let text = |end: &str| {
-                format!("{} was more than {delay} ago {end} runs it anyway", own_time())
-            };
-            (Withheld::Late, end.map(text))
-        }
+        Skip::Late => (Withheld::Late, late(job, &own_time())),
         other => return Err(refused(Code::Aborted, format!("the job is not due: {other:?}"))),
     };
     Err(text.into_status(|text| reason.error(text)))
+}
+
+/// Says why no attempt follows this one.
+fn exhausted(last: &Attempt, request: &Request) -> String {
+    let time = format_time(last.slot_ms(), request.schedule());
+    let machine = &last.run.call.machine;
+
+    let number = last.slot.as_ref().map_or(u32::MAX, |slot| slot.attempt);
+    if request.attempts.is_some_and(|limit| number >= limit.get()) {
+        format!("all attempts for {time} have failed, the last one on {machine}")
+    } else {
+        format!(
+            "the run for {time} has failed on {machine}, and no time is left for the pause before another attempt"
+        )
+    }
+}
+
+/// Says why a call is too late for its time. A punctual caller is late if it has expected another time zone.
+fn late(job: &JobRequest, time: &str) -> Explanation {
+    let delay = exactly(job.own.max_delay_ms.unwrap_or(0));
+    let sentence = |option: &str, zone: &str, now: &str| {
+        format!(
+            "{time} was more than {delay} ago ({option}); the schedule has {zone}; {now} runs it anyway"
+        )
+    };
+
+    Explanation::either(
+        sentence("--max-delay", &job.describe_zone("--timezone"), "--now"),
+        sentence("`max_delay`", &job.describe_zone("`timezone`"), "`Schedule::Now`"),
+    )
 }
 
 /// Names a run out of turn.

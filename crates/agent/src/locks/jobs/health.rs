@@ -9,7 +9,7 @@ use roundelay_client::{
     api::v1::JobFinding,
     description::{Description, observed},
 };
-use roundelay_program::output::shell_word;
+use roundelay_program::output::{first_names, shell_word};
 use std::collections::BTreeSet;
 
 /// A time of a schedule is overdue after this, or when the following time has come.
@@ -70,6 +70,7 @@ impl<'a> Health<'a> {
     /// Returns the next time of the schedule, or the end of the period.
     pub(super) fn next_ms(&self) -> Option<u64> {
         match &self.calendar {
+            _ if self.job.retired_ms().is_some() => None,
             Some(calendar) => {
                 let done_ms = self.job.success().map_or(0, Attempt::slot_ms);
                 let next_ms = calendar.next_after(self.now_ms)?;
@@ -82,7 +83,7 @@ impl<'a> Health<'a> {
 
     /// Returns when the job counts as overdue, unless it succeeds before.
     pub(super) fn overdue_ms(&self) -> Option<u64> {
-        if self.job.paused().is_some() {
+        if self.job.paused().is_some() || self.job.retired_ms().is_some() {
             return None;
         }
 
@@ -102,6 +103,10 @@ impl<'a> Health<'a> {
     pub(super) fn findings(&self) -> Vec<JobFinding> {
         let overdue = |it: Description| JobFinding { overdue: true, ..it.into() };
         let warning = |it: Description| JobFinding { warning: true, ..it.into() };
+
+        if let Some(retirement) = self.retirement() {
+            return vec![warning(retirement)];
+        }
 
         let findings = [
             self.failure().map(JobFinding::from).or_else(|| self.delay().map(overdue)),
@@ -169,6 +174,12 @@ impl<'a> Health<'a> {
                 _ => "did not get the lock",
             };
             format!("A caller {cause}. {MAKE_UP}")
+        } else if let Some(machines) = self.offering_machines() {
+            format!(
+                "A crontab on {machines} has its line, so check the service there. If that no longer exists, retire \
+                 the job with {}",
+                self.command("--forget")
+            )
         } else {
             format!(
                 "The output of its callers may say why. If it has none any longer, retire it with {}",
@@ -176,6 +187,20 @@ impl<'a> Health<'a> {
             )
         };
         Some(observed(format!("overdue: {missed}")).with_remedy(remedy))
+    }
+
+    fn offering_machines(&self) -> Option<String> {
+        let machines: BTreeSet<&str> =
+            self.job.active_offers().map(|offer| offer.machine.as_str()).collect();
+        (!machines.is_empty()).then(|| first_names(&Vec::from_iter(machines)))
+    }
+
+    fn retirement(&self) -> Option<Description> {
+        let time = self.time(self.job.retired_ms()?);
+        let hint = format!("{} removes its history", self.command("--forget"));
+        Some(
+            observed(format!("retired at {time}, because no crontab has its line")).with_hint(hint),
+        )
     }
 
     fn disagreement(&self) -> Option<Description> {

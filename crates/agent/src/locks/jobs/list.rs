@@ -3,7 +3,7 @@
 use super::{
     call, dropped,
     health::{self, Health},
-    run::to_api,
+    run::{to_api, with_output},
     started_runs,
 };
 use crate::locks::{owner::note_text, table::LockTable};
@@ -28,21 +28,24 @@ pub(crate) async fn answer(
     if let Some(mut call) = request.call {
         let lock = lock_name(&call.lock).map_err(invalid)?;
         if let Some(request) = call::complete(&mut call, &lock, node)? {
-            answer.skipped = call::success_here(&request, &lock, node).await;
+            let known = node.job(request.own.job.clone()).await;
+            request.follow(known.as_deref());
+            answer.skipped = call::success_in(known.as_deref(), &request.current(), &lock);
         }
     } else if request.name.is_empty() {
         answer.jobs = all(table).await;
     } else if let Some(job) = node.job(job_name(&request.name).map_err(invalid)?).await {
-        let history = started_runs(&job).map(to_api).collect();
+        let history = started_runs(&job).map(with_output).collect();
         let dropped = dropped::list(&job, wall_ms());
         answer.jobs.push(v1::JobInfo { history, dropped, ..describe(&job, table).await });
     }
     Ok(answer)
 }
 
-/// Describes all jobs, without their histories.
+/// Describes the jobs that are not retired, without their histories.
 pub(crate) async fn all(table: &LockTable) -> Vec<v1::JobInfo> {
-    let jobs = table.node.job_histories().await;
+    let mut jobs = table.node.job_histories().await;
+    jobs.retain(|job| job.retired_ms().is_none());
     join_all(jobs.iter().map(|job| describe(job, table))).await
 }
 
@@ -79,6 +82,7 @@ async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
         next_ms: health.next_ms(),
         overdue_ms: health.overdue_ms(),
         paused_ms: job.paused().map(|pause| pause.time_ms),
+        retired_ms: job.retired_ms(),
         findings: health.findings(),
     }
 }

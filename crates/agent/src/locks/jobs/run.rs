@@ -2,10 +2,13 @@
 
 use super::health::next_due_ms;
 use crate::locks::owner::note_text;
-use roundelay::jobs::{Attempt, Run};
+use roundelay::{
+    host::clock::wall_ms,
+    jobs::{Attempt, Failure, Output, Run},
+};
 use roundelay_client::api::v1;
 
-/// Converts a run for a client.
+/// Converts a run for a client, without its output.
 pub(super) fn to_api(attempt: &Attempt) -> v1::Run {
     let Run { fence, call, outcome, .. } = &attempt.run;
     let schedule = attempt.schedule();
@@ -26,5 +29,21 @@ pub(super) fn to_api(attempt: &Attempt) -> v1::Run {
         broken: attempt.is_broken,
         leftover: note_text(attempt.leftover.as_ref()),
         mismatch: String::new(),
+        output: None,
     }
+}
+
+/// Converts a run for a history. Lists of many jobs would be too long with the output.
+pub(super) fn with_output(attempt: &Attempt) -> v1::Run {
+    v1::Run { output: attempt.output().map(|output| output.as_str().to_owned()), ..to_api(attempt) }
+}
+
+/// Converts the details of a run that has just ended.
+pub(crate) fn to_failure(details: Option<v1::RunFailure>) -> Failure {
+    let v1::RunFailure { stopped, output } = details.unwrap_or_default();
+
+    let mut failure = Failure::new(wall_ms());
+    failure.is_stopped = stopped;
+    failure.output = output.as_deref().map(Output::end_of);
+    failure
 }

@@ -56,10 +56,10 @@ pub(crate) async fn report_break(
 }
 
 /// Waits until all members have a change.
-async fn change(
+pub(super) async fn change<T>(
     member: &MemberHolds,
-    change: impl Future<Output = Result<(), JobError>>,
-) -> Result<(), Status> {
+    change: impl Future<Output = Result<T, JobError>>,
+) -> Result<T, Status> {
     match member.in_group(async { Ok(change.await) }).await? {
         Err(JobError::Lost) => Err(unknown("the agent has lost its group meanwhile")),
         changed => changed.map_err(explain),

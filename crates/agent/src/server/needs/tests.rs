@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 /// The calls of each column. The last column of the table is `/readyz`.
 const COLUMNS: [&str; 8] = [
     "Lock Detach",
-    "Send SendStream Renew Release Break BreakHolder TakeHold RenewHolds EndHold FinishJob WithdrawRun ForgetJob PauseJob Resize",
+    "Send SendStream Renew Release Break BreakHolder TakeHold RenewHolds EndHold FinishJob WithdrawRun ForgetJob PauseJob OfferJobs Resize",
     "Publish PublishStream ChangeValue",
     "Retain",
     "Values Listen Subscribe",
