@@ -45,17 +45,25 @@ pub(super) fn signal_all(child: &Child, signal: Signal) {
     signal_some(child, signal, |_| true);
 }
 
-/// Sends a signal to the command and its descendants, but only to those in this process group.
-pub(super) fn signal_group(child: &Child, group: i32, signal: Signal) {
-    signal_some(child, signal, |process| process.group == group);
+/// Sends a signal to the command and its descendants, except these descendants.
+pub(super) fn signal_others(child: &Child, except: &[Pid], signal: Signal) {
+    signal_some(child, signal, |process| !except.contains(&process.id));
 }
 
-fn signal_some(child: &Child, signal: Signal, wanted: impl Fn(&Process) -> bool) {
+/// Sends a signal to the command and its descendants, but only to those in this process group. Returns their ids.
+pub(super) fn signal_group(child: &Child, group: i32, signal: Signal) -> Vec<Pid> {
+    signal_some(child, signal, |process| process.group == group)
+}
+
+fn signal_some(child: &Child, signal: Signal, wanted: impl Fn(&Process) -> bool) -> Vec<Pid> {
     let child = pid(child);
     let others = processes().descendants(&[]).into_iter().filter(wanted).map(|process| process.id);
-    for pid in child.into_iter().chain(others.filter(|pid| Some(*pid) != child)) {
-        kill(pid, signal);
+    let all: Vec<Pid> = child.into_iter().chain(others.filter(|pid| Some(*pid) != child)).collect();
+
+    for pid in &all {
+        kill(*pid, signal);
     }
+    all
 }
 
 fn kill(pid: Pid, signal: Signal) {

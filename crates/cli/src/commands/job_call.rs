@@ -2,17 +2,27 @@
 
 use super::reporter::Reporter;
 use crate::{args::client::Lock, report::LockReport};
-use roundelay::{calendar::Zone, host::clock::wall_ms, jobs::Request};
+use roundelay::{
+    calendar::{Calendar, Zone},
+    host::clock::wall_ms,
+    jobs::Request,
+};
 use roundelay_client::{
-    api::{jobs::Withheld, v1},
+    api::{
+        jobs::Withheld,
+        v1::{self, job::Origin},
+    },
     connection::Misconfigured,
     locking::{Holder, NotRun},
 };
 use roundelay_program::Usage;
-use std::time::Duration;
+use std::{
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    time::Duration,
+};
 use tokio::time::timeout;
 
-/// The longest wait for the time zone of a job. Without an answer, the command gets the same moment in the local zone.
+/// The longest wait for the time zone of a job. Without an answer, the caller goes on with the zone that it has.
 const ZONE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the job, if the flags ask for one.
@@ -32,30 +42,39 @@ pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
     let mut job = v1::Job {
         name: job_name(args),
         attempts: flags.attempts.map_or(0, u32::from),
+        retry_delay_ms: flags.retry_delay.map_or(0, |delay| delay.as_millis() as u64),
         ..v1::Job::default()
     };
 
-    let zone = flags.zone().map(|zone| zone.name().to_string());
     if flags.now {
         job.now = true;
     } else if let Some(schedule) = &flags.schedule {
+        let (zone, origin) = flags.zone()?;
         job.schedule.clone_from(schedule);
-        job.timezone = zone.map_err(unknown_zone)?;
+        job.timezone = zone.name().to_string();
+        job.timezone_origin = origin.into();
+        job.command_hash = command_hash(args);
         job.catch_up = flags.catch_up;
         job.repeats = flags.repeat;
         job.max_delay_ms = flags.max_delay.map(|delay| delay.as_millis() as u64);
     } else {
         job.every_ms = flags.every.unwrap_or_default().as_millis() as u64;
-        job.timezone = zone.unwrap_or_default();
+        job.timezone = flags.zone().map(|(zone, _)| zone.name().to_string()).unwrap_or_default();
     }
     Ok(Some(job))
 }
 
-pub(super) fn unknown_zone(error: impl ToString) -> Usage {
-    Usage(format!(
-        "cannot use the time zone of this machine without --timezone: {}",
-        error.to_string()
-    ))
+/// Returns the hash with which the agent finds another line for the same job, or 0 if it should not look.
+///
+/// The first call of `--repeat` may follow an edit of its command, so only the later ones count.
+fn command_hash(args: &Lock) -> u64 {
+    if args.job.name.is_some() || args.job.catch_up {
+        return 0;
+    }
+
+    let mut hasher = DefaultHasher::new();
+    args.command.hash(&mut hasher);
+    hasher.finish().max(1)
 }
 
 /// Returns the name of the job, which is also that of its lock unless it has `--job`.
@@ -73,22 +92,24 @@ pub(super) async fn variables(
     let flags = &args.job;
     let mut time_ms = due.scheduled_ms();
     let mut attempt = due.attempt;
-    let mut zone = flags.zone().unwrap_or_else(|_| Zone::utc());
+    // The client fills in the time of the call if the agent names none.
+    let was_due = time_ms != call.call.time_ms;
 
-    if flags.now {
-        // The client fills in the time of the call if the agent names none.
-        let was_due = time_ms != call.call.time_ms;
+    // In the zone of this machine, the time may have another date than on the others.
+    let (mut zone, origin) = flags.zone().unwrap_or_else(|_| (Zone::utc(), Origin::Machine));
+    if origin.yields_to_job() && !due.timezone.is_empty() {
+        zone = Zone::new(&due.timezone).unwrap_or(zone);
+    } else if origin.yields_to_job() && flags.schedule.is_some() {
+        zone = recorded_zone(args).await.unwrap_or(zone);
+    }
 
-        if let Some(calendar) = flags.calendar() {
-            // The group may know another schedule, but the command expects a time of its own one.
-            if !was_due || calendar.latest(time_ms) != Some(time_ms) {
-                time_ms = calendar.latest(wall_ms()).unwrap_or(time_ms);
-                attempt = 1;
-            }
-        } else if was_due && flags.timezone.is_none() {
-            // In the zone of this machine, the time may have another date than the scheduled run would get.
-            zone = timeout(ZONE_TIMEOUT, recorded_zone(args)).await.ok().flatten().unwrap_or(zone);
-        }
+    // The group may know another schedule, but the command expects a time of its own one.
+    if flags.now
+        && let Some(calendar) = flags.calendar(zone.clone())
+        && (!was_due || calendar.latest(time_ms) != Some(time_ms))
+    {
+        time_ms = calendar.latest(wall_ms()).unwrap_or(time_ms);
+        attempt = 1;
     }
 
     vec![
@@ -98,10 +119,13 @@ pub(super) async fn variables(
 }
 
 /// Asks for the time zone of a job's schedule. The connection that holds the lock may make no other calls.
-async fn recorded_zone(args: &Lock) -> Option<Zone> {
-    let mut calls = Box::pin(args.target.reach()).await.ok()?.calls;
-    let request = v1::JobsRequest { name: job_name(args), ..Default::default() };
-    let listed = calls.jobs(request).await.ok()?.into_inner();
+pub(super) async fn recorded_zone(args: &Lock) -> Option<Zone> {
+    let list = async {
+        let mut calls = args.target.reach().await.ok()?.calls;
+        let request = v1::JobsRequest { name: job_name(args), ..Default::default() };
+        calls.jobs(request).await.ok()
+    };
+    let listed = timeout(ZONE_TIMEOUT, Box::pin(list)).await.ok()??.into_inner();
 
     let job = listed.jobs.first().filter(|job| !job.timezone.is_empty())?;
     Zone::new(&job.timezone).ok()
@@ -125,8 +149,8 @@ pub(super) fn check_schedule(
     };
 
     if is_wanted
-        && let Some(message) =
-            flags.calendar().and_then(|it| it.warning(call.call.time_ms, flags.repeat))
+        && let Some(calendar) = call.schedule().and_then(|schedule| Calendar::of(schedule).ok())
+        && let Some(message) = calendar.warning(call.call.time_ms, flags.repeat)
     {
         reporter.announce(&LockReport::Warning {
             lock: args.name.to_string(),
@@ -210,7 +234,10 @@ fn is_routine(not_run: &NotRun, is_awaited: bool) -> bool {
         NotRun::Skipped(success) => success.mismatch.is_empty(),
         NotRun::Withheld(Withheld::Paused, _) => true,
         NotRun::Withheld(Withheld::New | Withheld::Settled, _) => !is_awaited,
-        NotRun::Withheld(Withheld::Exhausted | Withheld::Broken | Withheld::Late, _) => false,
+        NotRun::Withheld(
+            Withheld::Exhausted | Withheld::Broken | Withheld::Late | Withheld::Tried,
+            _,
+        ) => false,
     }
 }
 

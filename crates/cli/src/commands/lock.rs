@@ -4,6 +4,7 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11). A
 //! hold outlives the agent, so its command goes on if the agent is back before the deadline.
 
+mod capture;
 mod held;
 mod leftover;
 mod shared;
@@ -14,13 +15,15 @@ use super::{
     guarded,
     job_call::{check_schedule, report_dropped, report_previous, variables},
     lock_request::{conclude, request},
-    program::{CHECK_INTERPRETER, is_found},
+    program::{CHECK_INTERPRETER, is_found, shell_hint},
     reporter::Reporter,
     same_agent::SameAgent,
 };
 use crate::{args::client::Lock, exit, failure::error_text, os, report::LockReport};
+use capture::Capture;
 use held::HeldLock;
 use roundelay_client::{
+    api::v1,
     link::{FENCE, GRANTS, grants_with},
     waits::{LOCK, LOCKS},
 };
@@ -36,8 +39,15 @@ use std::{
     os::unix::process::ExitStatusExt as _,
     path::Path,
     process::{ExitCode, ExitStatus},
+    time::Duration,
 };
-use tokio::process::{Child, Command};
+use tokio::{
+    process::{Child, Command},
+    time::sleep,
+};
+
+/// How long captured output still waits for its reader after a signal to stop.
+const READER_GRACE: Duration = Duration::from_secs(1);
 
 /// Waits for the lock and runs the command of the front.
 pub(crate) async fn run_keeper() -> anyhow::Result<ExitCode> {
@@ -56,6 +66,7 @@ async fn run_locked(
     streams: Streams,
     reporter: Reporter,
 ) -> anyhow::Result<ExitCode> {
+    let (mut capture, of_command) = Capture::start(&streams, args.job.keep_output)?;
     let Some(mut held) = acquire(front, args, reporter).await? else {
         return Ok(ExitCode::FAILURE);
     };
@@ -64,33 +75,32 @@ async fn run_locked(
     guarded::track_descendants()?;
     // The front may have been stopped since the lock was granted.
     held.holder.check_deadline().await;
-    let mut ended = None;
+    let started = held.holder.lost.is_none().then(|| start(&held, args, &of_command));
+    drop(of_command);
+
     let mut is_interrupted = false;
-    if held.holder.lost.is_none() {
-        ended = Some(match start(&held, args, &streams) {
-            Ok(mut child) => {
-                let status = held.supervise(&mut child, front).await?;
-                let killer = status.signal();
-                is_interrupted = held.holder.lost.is_none() && killer == Some(Signal::INT.as_raw());
-                held.time_limit.exit_code(reporter).unwrap_or(shell_code(status))
-            }
-            Err(error) => {
-                // The same exit codes as in a shell.
-                let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-                reporter.error(&describe_failed_start(Path::new(&args.command[0]), error));
-                code
-            }
-        });
+    let mut ended = match started {
+        None => None,
+        Some(Ok(mut child)) => {
+            let status = tokio::select! {
+                biased;
+                status = held.supervise(&mut child, front) => status?,
+                never = capture.run() => match never {},
+            };
+            let killer = status.signal();
+            is_interrupted = held.holder.lost.is_none() && killer == Some(Signal::INT.as_raw());
+            Some(held.time_limit.exit_code(reporter).unwrap_or(shell_code(status)))
+        }
+        Some(Err(error)) => Some(report_failed_start(&args.command, error, &capture, reporter)),
+    };
+    if let Err(error) = capture.end().await {
+        report_lost_output(error, reporter);
+        ended = ended.map(|code| code.max(1));
     }
-    // J2: a command that was stopped has not succeeded, whatever its exit code is.
-    if args.job.is_job()
-        && held.holder.lost.is_none()
-        && ended == Some(0)
-        && let Some(signal) = front.stop_signal(&held.descriptors()).await
-    {
-        reporter.error("the command was asked to stop, so this run does not count as a success");
-        ended = Some(shell_code(ExitStatus::from_raw(signal.as_raw())));
+    if let Some(code) = ended.filter(|_| args.job.is_job() && held.holder.lost.is_none()) {
+        ended = Some(judge_run(code, &mut held, front, &capture, reporter).await);
     }
+
     let result = ended.filter(|_| args.job.is_job() && held.holder.lost.is_none());
     held.holder.leaves_processes = args.close && !os::processes().is_childless();
     front.confirm_release();
@@ -109,18 +119,77 @@ async fn run_locked(
         }
     };
     reporter.report(&report);
+    finish_output(capture, front, reporter).await;
     if is_interrupted {
         exit::by_signal(Signal::INT);
     }
     Ok(ExitCode::from(code))
 }
 
-/// Says why the command has not started. The system reports a missing interpreter like a missing program.
-fn describe_failed_start(program: &Path, error: io::Error) -> String {
-    let lacks_interpreter = error.kind() == io::ErrorKind::NotFound && is_found(program);
+/// Returns the exit code that the run of a job records, and gives the holder the details of a failure.
+async fn judge_run(
+    mut code: u8,
+    held: &mut HeldLock,
+    front: &mut Front,
+    capture: &Capture,
+    reporter: Reporter,
+) -> u8 {
+    // J2: a command that was stopped has not succeeded, whatever its exit code is.
+    let stop = front.stop_signal(&held.descriptors()).await;
+    if let Some(signal) = stop.filter(|_| code == 0) {
+        reporter.error("the command was asked to stop, so this run does not count as a success");
+        code = shell_code(ExitStatus::from_raw(signal.as_raw()));
+    }
 
-    let text = format!("cannot run {}: {}", program.display(), error_text(&error.into()));
-    if lacks_interpreter { format!("{text}; {CHECK_INTERPRETER}") } else { text }
+    if code != 0 {
+        let failure = v1::RunFailure { stopped: stop.is_some(), output: capture.text() };
+        held.holder.failure = Some(failure);
+    }
+    code
+}
+
+/// Passes the rest of the output on, now that the lock is released.
+async fn finish_output(capture: Capture, front: &mut Front, reporter: Reporter) {
+    let given_up = async {
+        front.stopped().await;
+        sleep(READER_GRACE).await;
+    };
+    let closed = tokio::select! {
+        biased;
+        closed = capture.close() => closed,
+        () = given_up => Ok(()),
+    };
+
+    if let Err(error) = closed {
+        report_lost_output(error, reporter);
+    }
+}
+
+fn report_lost_output(error: io::Error, reporter: Reporter) {
+    let cause = error_text(&error.into());
+    reporter.error(&format!("cannot pass on the output of the command: {cause}"));
+}
+
+/// Says why the command has not started, and returns the same exit code as a shell.
+fn report_failed_start(
+    command: &[OsString],
+    error: io::Error,
+    capture: &Capture,
+    reporter: Reporter,
+) -> u8 {
+    let program = Path::new(&command[0]);
+    let is_missing = error.kind() == io::ErrorKind::NotFound;
+
+    // The system reports a missing interpreter like a missing program.
+    let lacks_interpreter = is_missing && is_found(program);
+    let remedy =
+        if lacks_interpreter { Some(CHECK_INTERPRETER.into()) } else { shell_hint(command) };
+    let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
+
+    let text = format!("cannot run {}: {}{remedy}", program.display(), error_text(&error.into()));
+    reporter.error(&text);
+    capture.note(&text);
+    if is_missing { 127 } else { 126 }
 }
 
 /// Says what the loss of the lock has meant for the command. `result` is the exit code that a job has tried to record.

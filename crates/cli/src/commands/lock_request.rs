@@ -8,6 +8,7 @@ use super::{
 use crate::{
     args::client::Lock,
     failure::{error_text, exit_code},
+    report::LockReport,
 };
 use roundelay_agent::health::{embargo, lease_wait, short_ttl};
 use roundelay_client::{
@@ -24,10 +25,15 @@ use std::{env, process::ExitCode, time::Duration};
 
 /// Printed if a nested command requests the same lock again.
 const SELF_DEADLOCK: &str = "the command that started this one holds the same lock";
+/// Printed if a job with a pause waits for a lock that is free.
+const PAUSE: &str = "after a failed run, the next attempt waits for --retry-delay";
 
 /// Tells the user why `roundelay lock` waits.
 pub(super) struct Explainer {
     lock: String,
+    job: String,
+    /// Whether the job pauses after a failed run.
+    may_pause: bool,
     /// The time to live, if a short one deserves a warning.
     ttl: Option<Duration>,
     grace: Option<Duration>,
@@ -58,6 +64,8 @@ pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request
     };
     let explainer = Explainer {
         lock: args.name.to_string(),
+        job: job_call::job_name(args),
+        may_pause: args.job.retry_delay.is_some() && !args.job.now,
         ttl: args.ttl.filter(|_| !args.detach && !args.job.quiet),
         grace: args.grace,
         reporter,
@@ -79,6 +87,11 @@ impl Waiter for Explainer {
 
     fn on_outage(&self, error: &anyhow::Error) {
         self.print_waiting(&format!(": {error}; trying again"));
+    }
+
+    fn on_warning(&self, message: String) {
+        let lock = self.lock.clone();
+        self.reporter.announce(&LockReport::Warning { lock, job: self.job.clone(), message });
     }
 
     /// Explains the wait at a terminal, or if something is wrong.
@@ -112,7 +125,8 @@ impl Explainer {
 
         let request = v1::LocksRequest { lock: Some(self.lock.clone()), ..<_>::default() };
         let locks = ask(agent, agent.calls.clone().locks(request)).await.ok()?.locks;
-        locks.first()?.lease_ms.map(lease_wait)
+        let lease = locks.first().and_then(|lock| lock.lease_ms).map(lease_wait);
+        lease.or_else(|| self.may_pause.then(|| PAUSE.to_owned()))
     }
 
     async fn holders(&self, agent: &Agent) -> Option<String> {

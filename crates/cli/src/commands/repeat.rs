@@ -2,8 +2,8 @@
 
 use super::{
     front::{self, FORWARDED_SIGNALS, USER_SIGNALS},
-    job_call::{dropped, job_name, unknown_zone},
-    program::is_program,
+    job_call::{dropped, job_name, recorded_zone},
+    program::{is_program, shell_hint},
     reporter::Reporter,
 };
 use crate::{
@@ -14,8 +14,14 @@ use crate::{
     report::LockReport,
 };
 use anyhow::Context as _;
-use futures_util::{FutureExt as _, StreamExt as _};
-use roundelay::{LockName, Name, calendar::Calendar, host::clock::wall_ms, jobs::HISTORY_MAX};
+use futures_util::{FutureExt as _, StreamExt as _, stream::BoxStream};
+use roundelay::{
+    LockName, Name,
+    calendar::{Calendar, Zone},
+    host::clock::wall_ms,
+    jobs::HISTORY_MAX,
+};
+use rustix::process::Signal;
 use std::{ffi::OsString, iter, ops::Range, path::Path, process::ExitCode, time::Duration};
 use tokio::time::sleep;
 
@@ -26,38 +32,35 @@ const USAGE: u8 = 2;
 const NO_TIME: &str = "the schedule has no further time";
 
 pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCode> {
+    let (own_zone, origin) = args.job.zone()?;
     let schedule = args.job.schedule.as_deref().unwrap_or_default();
-    let mut calendar = Calendar::new(schedule, args.job.zone().map_err(unknown_zone)?)?;
+    let mut calendar = Calendar::new(schedule, own_zone.clone())?;
+    let follows_job = origin.yields_to_job();
 
     let stop_signals = FORWARDED_SIGNALS.into_iter().filter(|it| !USER_SIGNALS.contains(it));
     let mut stops = catch(&stop_signals.collect::<Vec<_>>())?;
 
     // Each call is a new process. If it found another zone than this one, it would not belong to the time that has come.
-    let mut line = line.to_vec();
-    if args.job.timezone.is_none() {
-        line.insert(2, format!("--timezone={}", calendar.zone().name()).into());
-    }
+    let line_in = |zone: &Zone| {
+        let mut line = line.to_vec();
+        if follows_job {
+            line.insert(2, format!("--default-timezone={}", zone.name()).into());
+        }
+        line
+    };
 
-    let mut first_line = line.clone();
+    // The first call names the zone of this machine, so that it warns if the job has another one.
+    let mut first_line = line_in(&own_zone);
     first_line.insert(2, "--catch-up".into());
 
+    let reporter = Reporter { format: args.format, is_terminal: false };
+    if follows_job {
+        unless_stopped(&mut stops, follow_zone(&mut calendar, &args)).await;
+    }
     let mut called_ms = wall_ms();
     let mut served_ms = called_ms;
-    let reporter = Reporter { format: args.format, is_terminal: false };
-    reporter.announce(&LockReport::Repeating {
-        lock: args.name.to_string(),
-        job: job_name(&args),
-        next_ms: calendar.next_after(called_ms).context(NO_TIME)?,
-        timezone: calendar.zone().name().to_string(),
-    });
-
-    // It may be installed later, so this is no error.
-    if let Some(program) = args.command.first().map(Path::new).filter(|it| !is_program(it)) {
-        let program = program.display();
-        reporter.advise(&format!(
-            "warning: {program} is not an executable file, so its runs will fail; check its path"
-        ));
-    }
+    reporter.announce(&repeating(&calendar, called_ms, &args)?);
+    check_program(&args, reporter);
 
     let mut ended = front::call(&args, &first_line).await?;
     if ended.code == USAGE && !ended.has_held {
@@ -69,21 +72,61 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
         if stops.next().now_or_never().flatten().is_some() {
             return Ok(ended.code.into());
         }
+        if follows_job && unless_stopped(&mut stops, follow_zone(&mut calendar, &args)).await {
+            reporter.announce(&repeating(&calendar, called_ms, &args)?);
+        }
 
-        called_ms = tokio::select! {
-            Some(signal) = stops.next() => exit::by_signal(signal),
-            next_ms = next_time(&mut calendar, called_ms) => next_ms?,
-        };
+        called_ms = unless_stopped(&mut stops, next_time(&mut calendar, called_ms)).await?;
         for time_ms in passed(&calendar, served_ms..called_ms) {
             reporter.announce(&dropped(time_ms, calendar.zone().name().as_str(), &args));
         }
         served_ms = time_of_call(&calendar, called_ms);
 
-        match front::call(&args, &line).await {
+        match front::call(&args, &line_in(calendar.zone())).await {
             Ok(called) => ended = called,
             // The machine may have room for a process again at the next time.
             Err(error) => reporter.error(&error_text(&error)),
         }
+    }
+}
+
+/// Waits for something between two calls. A signal ends this process at once.
+async fn unless_stopped<T>(
+    stops: &mut BoxStream<'static, Signal>,
+    work: impl Future<Output = T>,
+) -> T {
+    tokio::select! {
+        Some(signal) = stops.next() => exit::by_signal(signal),
+        done = work => done,
+    }
+}
+
+/// Moves the schedule to the time zone that the job has. Returns whether that is another one.
+async fn follow_zone(calendar: &mut Calendar, args: &Lock) -> bool {
+    let zone = recorded_zone(args).await.filter(|zone| zone.name() != calendar.zone().name());
+    let Some(moved) = zone.and_then(|zone| args.job.calendar(zone)) else { return false };
+
+    *calendar = moved;
+    true
+}
+
+fn repeating(calendar: &Calendar, called_ms: u64, args: &Lock) -> anyhow::Result<LockReport> {
+    Ok(LockReport::Repeating {
+        lock: args.name.to_string(),
+        job: job_name(args),
+        next_ms: calendar.next_after(called_ms).context(NO_TIME)?,
+        timezone: calendar.zone().name().to_string(),
+    })
+}
+
+/// Warns of a program that is missing. It may be installed later, so this is no error.
+fn check_program(args: &Lock, reporter: Reporter) {
+    if let Some(program) = args.command.first().map(Path::new).filter(|it| !is_program(it)) {
+        let program = program.display();
+        let remedy = shell_hint(&args.command).unwrap_or_else(|| "check its path".into());
+        reporter.advise(&format!(
+            "warning: {program} is not an executable file, so its runs will fail; {remedy}"
+        ));
     }
 }
 
@@ -127,7 +170,6 @@ async fn next_time(calendar: &mut Calendar, mut called_ms: u64) -> anyhow::Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay::calendar::Zone;
 
     #[test]
     fn every_time_without_a_call_is_named() {

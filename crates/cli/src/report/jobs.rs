@@ -2,7 +2,9 @@
 
 use roundelay::{calendar::Zone, host::clock::wall_ms};
 use roundelay_client::api::v1;
-use roundelay_program::output::{align, escape, exactly, fence_fields, lasting, run_result};
+use roundelay_program::output::{
+    align, escape, exactly, fence_fields, lasting, output_elsewhere, run_output, run_result,
+};
 use serde::Serialize;
 
 /// A job with its last run. Points in time are milliseconds of Unix time.
@@ -30,6 +32,11 @@ pub(crate) struct JobLine {
     dropped: Vec<DroppedLine>,
     /// The schedule or the period has applied since this time.
     since_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retired_ms: Option<u64>,
+    /// Where people find the output of the last failed run in the history, if that has none.
+    #[serde(skip)]
+    output_elsewhere: Option<String>,
 }
 
 /// Consecutive times of a schedule that had no run.
@@ -65,6 +72,8 @@ pub(crate) struct RunLine {
     leftover: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mismatch: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<String>,
 }
 
 impl RunLine {
@@ -125,6 +134,7 @@ impl From<v1::JobInfo> for JobLine {
         };
 
         Self {
+            output_elsewhere: output_elsewhere(&job.history),
             lock: job.lock,
             running: job.running,
             last: job.last.map(RunLine::from),
@@ -140,6 +150,7 @@ impl From<v1::JobInfo> for JobLine {
             history: job.history.into_iter().map(RunLine::from).collect(),
             dropped: job.dropped.into_iter().map(dropped).collect(),
             since_ms: job.since_ms,
+            retired_ms: job.retired_ms,
         }
     }
 }
@@ -160,11 +171,12 @@ impl From<v1::Run> for RunLine {
             broken: run.broken,
             leftover: unless_empty(run.leftover),
             mismatch: unless_empty(run.mismatch),
+            output: run.output,
         }
     }
 }
 
-/// Formats the jobs as a table, followed by their histories and findings.
+/// Formats the jobs as a table, followed by their histories, outputs and findings.
 pub(super) fn describe(jobs: &[JobLine]) -> String {
     if jobs.is_empty() {
         return "no jobs; `roundelay lock NAME --schedule @daily -- COMMAND` creates one".into();
@@ -177,6 +189,8 @@ pub(super) fn describe(jobs: &[JobLine]) -> String {
     parts.extend(
         jobs.iter().filter(|job| !job.history.is_empty() || !job.dropped.is_empty()).map(history),
     );
+    parts.extend(jobs.iter().filter_map(output));
+    parts.extend(jobs.iter().filter_map(|job| job.output_elsewhere.clone()));
 
     let findings = jobs.iter().flat_map(|job| {
         job.findings.iter().map(|finding| escape(&format!("{}: {}", job.name, finding.text)))
@@ -214,6 +228,7 @@ fn next(job: &JobLine) -> String {
     let is_overdue = job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < wall_ms());
 
     match &job.success {
+        _ if job.retired_ms.is_some() => "retired".into(),
         _ if job.paused_ms.is_some() => "paused".into(),
         Some(success) if is_overdue => format!("overdue: last success {}", ago(success.called_ms)),
         None if is_overdue => "overdue".into(),
@@ -254,6 +269,16 @@ fn history(job: &JobLine) -> String {
     align(&rows)
 }
 
+/// Quotes the output that a job has kept. The margin keeps its lines from passing for those of this command.
+fn output(job: &JobLine) -> Option<String> {
+    let run = job.history.iter().rfind(|run| run.output.is_some())?;
+    let time = zone(job.timezone.as_deref()).format(run.called_ms);
+    let title = escape(&format!("Output of the failed run of {time} on {}:", run.machine));
+
+    let text = run_output(run.output.as_deref()?);
+    Some(format!("{title}\n  | {}", text.replace('\n', "\n  | ")))
+}
+
 /// Returns the zone of a schedule, or else that of this machine.
 pub(super) fn zone(name: Option<&str>) -> Zone {
     name.map_or_else(Zone::local, Zone::new).unwrap_or_else(|_| Zone::utc())
@@ -281,4 +306,32 @@ pub(super) fn ago(time_ms: u64) -> String {
 
 fn unless_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn described(outputs: &[Option<&str>]) -> String {
+        let run = |output: &Option<&str>| v1::Run {
+            machine: "web2".into(),
+            exit_code: Some(1),
+            output: output.map(String::from),
+            ..<_>::default()
+        };
+        let job = v1::JobInfo { history: outputs.iter().map(run).collect(), ..<_>::default() };
+        describe(&[job.into()])
+    }
+
+    #[test]
+    fn output_is_quoted_and_cannot_control_the_terminal() {
+        let text = described(&[None, Some("a\tb\r\n\u{1b}[2Jno\rspace\n")]);
+        assert!(text.ends_with("on web2:\n  | a    b\n  | \\u{1b}[2Jno\\rspace"), "{text}");
+    }
+
+    #[test]
+    fn failed_run_without_output_says_where_to_look() {
+        assert!(described(&[Some("earlier"), None]).contains("only on web2"));
+        assert!(described(&[Some("")]).ends_with("(no output)"));
+    }
 }

@@ -1,14 +1,19 @@
 //! The flags that make a job of `roundelay lock`, and the command that lists and steers jobs.
 
 use super::WatchArgs;
-use crate::commands::is_keeper;
 use clap::{ArgGroup, Args};
 use roundelay::{
     LockName,
     calendar::{Calendar, CalendarError, Zone},
 };
-use roundelay_client::api::jobs::job_name;
-use roundelay_program::args::{number, period};
+use roundelay_client::api::{
+    jobs::{default_zone, job_name},
+    v1::job::Origin,
+};
+use roundelay_program::{
+    Usage,
+    args::{duration, number, period},
+};
 use std::{num::NonZeroU32, time::Duration};
 
 #[derive(Args)]
@@ -19,8 +24,9 @@ pub(crate) struct JobFlags {
     #[arg(long, value_name = "CRON", value_parser = schedule, conflicts_with = "every")]
     pub(crate) schedule: Option<String>,
 
-    /// Time zone of the schedule, such as Europe/Berlin [default: that of this machine]
-    #[arg(long, value_name = "ZONE", value_parser = zone, requires = "is_job")]
+    /// Time zone of the schedule, such as Europe/Berlin [default: the variable CRON_TZ, or else the zone that the job
+    /// already has, or else that of this machine]
+    #[arg(long, value_name = "ZONE", value_parser = Zone::named, requires = "is_job")]
     pub(crate) timezone: Option<Zone>,
 
     /// Keep running for all scheduled times, without cron
@@ -50,6 +56,16 @@ pub(crate) struct JobFlags {
     #[arg(value_parser = number(NonZeroU32::MIN..=NonZeroU32::MAX))]
     pub(crate) attempts: Option<NonZeroU32>,
 
+    /// Wait this long after a failed run (10s, 5m), and twice as long after each further one [default: no pause]
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "is_job")]
+    pub(crate) retry_delay: Option<Duration>,
+
+    /// Store the last 4 KiB of a failed run's output in the group, where `roundelay jobs NAME` shows it.
+    ///
+    /// Every machine can then read any secrets in it. COMMAND writes to pipes instead of a terminal.
+    #[arg(long, requires = "is_job")]
+    pub(crate) keep_output: bool,
+
     /// Exit code if the job is not due, or paused
     #[arg(long, value_name = "CODE", default_value_t = 0, requires = "is_job")]
     #[arg(value_parser = number(0..=u8::MAX))]
@@ -62,6 +78,10 @@ pub(crate) struct JobFlags {
     /// Marks the first call of --repeat.
     #[arg(long, hide = true, requires = "repeat")]
     pub(crate) catch_up: bool,
+
+    /// The zone in which --repeat has waited for this call. It replaces that of the machine, and may have rules instead of a name.
+    #[arg(long, hide = true, value_name = "ZONE", value_parser = Zone::new, requires = "repeat")]
+    default_timezone: Option<Zone>,
 }
 
 impl JobFlags {
@@ -69,13 +89,20 @@ impl JobFlags {
         self.schedule.is_some() || self.every.is_some() || self.now
     }
 
-    pub(crate) fn zone(&self) -> Result<Zone, CalendarError> {
-        self.timezone.clone().map_or_else(Zone::local, Ok)
+    /// Returns the zone of this caller, and where it comes from. The job may have another one.
+    pub(crate) fn zone(&self) -> Result<(Zone, Origin), Usage> {
+        if let Some(zone) = &self.timezone {
+            return Ok((zone.clone(), Origin::Caller));
+        }
+        let Some(zone) = &self.default_timezone else { return default_zone().map_err(Usage) };
+
+        let is_local = Zone::local().is_ok_and(|local| local.name() == zone.name());
+        Ok((zone.clone(), if is_local { Origin::Machine } else { Origin::Job }))
     }
 
-    /// Returns the schedule in its zone, if both are known.
-    pub(crate) fn calendar(&self) -> Option<Calendar> {
-        Calendar::new(self.schedule.as_ref()?, self.zone().ok()?).ok()
+    /// Returns the schedule in a zone, if there is a schedule.
+    pub(crate) fn calendar(&self, zone: Zone) -> Option<Calendar> {
+        Calendar::new(self.schedule.as_ref()?, zone).ok()
     }
 }
 
@@ -83,7 +110,7 @@ impl JobFlags {
 #[command(after_help = "\
 Examples:
   roundelay jobs
-  roundelay jobs nightly               its last runs, and missed ones
+  roundelay jobs nightly               its last runs, missed ones, and kept output
   roundelay jobs nightly --pause       skip all runs until --resume
   roundelay jobs nightly --forget      retire the job
 
@@ -118,11 +145,6 @@ fn job_kinds() -> ArgGroup {
 
 fn schedule(text: &str) -> Result<String, CalendarError> {
     Ok(Calendar::new(text, Zone::utc())?.schedule().expression.to_string())
-}
-
-fn zone(text: &str) -> Result<Zone, CalendarError> {
-    // `--repeat` passes the zone of the machine to its calls, and that may have rules instead of a name.
-    if is_keeper() { Zone::new(text) } else { Zone::named(text) }
 }
 
 fn max_delay(text: &str) -> Result<Duration, &'static str> {

@@ -18,7 +18,7 @@ const LOCK: &[Section] = &[
     (
         "Jobs",
         &["schedule", "repeat", "every", "now"],
-        &["timezone", "max-delay", "job", "attempts", "quiet"],
+        &["timezone", "max-delay", "job", "attempts", "retry-delay", "keep-output", "quiet"],
     ),
     ("Without a command", &["detach", "renew"], &[]),
     ("Results", &[], &["output", "conflict-exit-code", "lost-exit-code", "skipped-exit-code"]),

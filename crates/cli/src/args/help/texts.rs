@@ -20,7 +20,7 @@ with every grant, so storage can reject writes from a previous holder. Its `roun
 cannot change a value once the lock is lost.
 
 Signals: SIGINT, SIGTERM and SIGHUP go to the process group of COMMAND. When COMMAND has exited, processes that it left \
-running receive SIGTERM. Send the signal again after a second to kill them. Ctrl-C counts only if COMMAND exits within a \
+running receive SIGTERM, unless they have had it. Send the signal again after a second to kill them. Ctrl-C counts only if COMMAND exits within a \
 second or dies of it, because other programs handle it themselves.
 
 Lost lock: COMMAND and all processes that it started receive SIGTERM, and SIGKILL before anybody else can acquire the lock. \
@@ -40,7 +40,7 @@ Permits: $ROUNDELAY_SLOT is the number of the permit, starting at 0. Compare a f
 permit.
 
 Jobs: start the same line with --schedule and --repeat on every machine. One machine runs COMMAND, and the others skip it. \
-If it fails, the next one runs it. Put > and && inside sh -c '…', or they also take effect where the job is skipped. In a \
+If it fails, the next one runs it, after --retry-delay. Give each job under one lock its own --job. Put > and && inside sh -c '…', or they also take effect where the job is skipped. In a \
 crontab, use --timeout 24h instead of --repeat, and the full path of roundelay.
 
 With --schedule, a run counts for the latest scheduled time, and a machine waits for the lock until the next one. With \

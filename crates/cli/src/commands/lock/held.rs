@@ -12,7 +12,7 @@ use crate::{
     report::LockReport,
 };
 use roundelay_client::{boot, locking::Holder};
-use rustix::process::{Signal, setsid};
+use rustix::process::{Pid, Signal, setsid};
 use std::{
     io, mem,
     os::{
@@ -54,6 +54,8 @@ pub(super) struct HeldLock {
     name: String,
     /// Whether to release the lock when the command exits, even if its descendants still run.
     ends_with_command: bool,
+    /// The processes that have got the SIGTERM of the front.
+    terminated: Vec<Pid>,
     /// Notified when a child exits, including adopted ones.
     child_exits: Listener,
     reporter: Reporter,
@@ -79,6 +81,7 @@ impl HeldLock {
             leftover: Leftover::default(),
             name: args.name.to_string(),
             ends_with_command: args.close,
+            terminated: Vec::new(),
             child_exits: signal(SignalKind::child())?,
             reporter,
         })
@@ -147,7 +150,7 @@ impl HeldLock {
 
                         if ended.is_none() || self.holder.lost.is_some() {
                             if !from_terminal {
-                                forward(signal, child, group);
+                                self.forward(signal, child, group);
                             }
                         } else if until.is_some() && term_sent.is_some_and(|since| since.elapsed() >= REPEAT_DELAY) {
                             signal_all(child, Signal::KILL);
@@ -159,6 +162,20 @@ impl HeldLock {
                 _ = self.child_exits.recv() => guarded::reap_orphans(child),
                 () = sleep(pause) => {}
             }
+        }
+    }
+
+    /// Forwards a signal. A signal that requests an exit goes to all descendants, because nothing
+    /// should remain.
+    fn forward(&mut self, signal: Signal, child: &Child, group: i32) {
+        if USER_SIGNALS.contains(&signal) {
+            guarded::signal_one(child, signal);
+            return;
+        }
+
+        let reached = guarded::signal_group(child, group, signal);
+        if signal == Signal::TERM {
+            self.terminated = reached;
         }
     }
 
@@ -180,7 +197,9 @@ impl HeldLock {
             signal_all(child, Signal::KILL);
         } else if term_sent.is_none() && (self.must_stop() || has_leftovers) {
             *term_sent = Some(Instant::now());
-            signal_all(child, Signal::TERM);
+            // A shell dies of SIGTERM at once, while its child cleans up. Many programs take a second one as an order to quit.
+            let spared: &[Pid] = if self.must_stop() { &[] } else { &self.terminated };
+            guarded::signal_others(child, spared, Signal::TERM);
             // A stopped process must continue to handle SIGTERM.
             signal_all(child, Signal::CONT);
         }
@@ -241,14 +260,4 @@ fn stop_request_end(signal: Signal) -> Option<Instant> {
         _ => FOREVER,
     };
     Some(Instant::now() + duration)
-}
-
-/// Forwards a signal. A signal that requests an exit goes to all descendants, because nothing
-/// should remain.
-fn forward(signal: Signal, child: &Child, group: i32) {
-    if USER_SIGNALS.contains(&signal) {
-        guarded::signal_one(child, signal);
-    } else {
-        guarded::signal_group(child, group, signal);
-    }
 }
