@@ -104,30 +104,56 @@ def test_success_by_hand_stands_for_the_run_that_was_due(topic: str) -> None:
 
 
 @pytest.mark.usefixtures("local")
-@pytest.mark.parametrize(("code", "warns"), [(0, True), (None, True), (3, False)])
-def test_exit_is_a_failure_and_not_silent(
-    topic: str, caplog: pytest.LogCaptureFixture, code: int | None, warns: bool
+@pytest.mark.parametrize(("code", "recorded"), [(0, 0), (None, 0), (3, 1)])
+def test_exit_counts_by_its_code_unless_it_interrupts_the_block(
+    topic: str, caplog: pytest.LogCaptureFixture, code: int | None, recorded: int
 ) -> None:
     def blocking() -> None:
-        with roundelay.lock(topic, every=HOUR):
+        with roundelay.lock(topic, now=True):
             sys.exit(code)
 
     async def in_own_task() -> None:
-        async with aio.lock(topic, every=HOUR):
+        async with aio.lock(topic, now=True):
             sys.exit(code)
 
     async def in_handler() -> None:
-        async with aio.lock(topic, every=HOUR):
+        async with aio.lock(topic, now=True):
             asyncio.get_running_loop().call_soon(sys.exit, code)
             await asyncio.sleep(HOUR)
 
     for program in (blocking, lambda: asyncio.run(in_own_task()), lambda: asyncio.run(in_handler())):
-        caplog.clear()
         with pytest.raises(SystemExit):
             program()
-        assert (f"the job {topic} was left by sys.exit(0)" in caplog.text) == warns
 
-    assert [run.exit_code for run in roundelay.history(topic)] == [1, 1, 1]
+    assert [run.exit_code for run in roundelay.history(topic)] == [recorded, recorded, 1]
+    assert caplog.text.count(f"the job {topic} was interrupted by sys.exit(0)") == (recorded == 0)
+
+
+@pytest.mark.usefixtures("local")
+def test_job_keeps_its_time_zone(
+    topic: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def late() -> AbstractContextManager[roundelay.Lock]:
+        return roundelay.lock(topic, schedule="0 0 29 2 *", max_delay=1)
+
+    monkeypatch.setenv("CRON_TZ", "Pacific/Chatham")
+    with pytest.raises(roundelay.JobWithheld, match="Pacific/Chatham, from CRON_TZ"), late():
+        pass
+
+    monkeypatch.delenv("CRON_TZ")
+    with pytest.raises(roundelay.JobWithheld, match="Pacific/Chatham, which the job already had"), late():
+        pass
+    assert "has the time zone Pacific/Chatham" in caplog.text
+
+
+@pytest.mark.usefixtures("local")
+def test_history_has_the_output_and_the_next_attempt_waits(topic: str) -> None:
+    run("sh", "-c", f"! {PROGRAM} lock {topic} --every=1h --keep-output -- sh -c 'echo full; exit 1'")
+    assert [each.output for each in roundelay.history(topic)] == ["full\n"]
+
+    impatient = roundelay.lock(topic, every=HOUR, retry_delay=HOUR / 2, timeout=60)
+    with pytest.raises(roundelay.JobWithheld, match="the next attempt may start"), impatient:
+        pass
 
 
 def test_only_one_task_runs_a_job(other: str, topic: str) -> None:

@@ -43,6 +43,7 @@ def lock(
     job: str | None = None,
     attempts: int | None = None,
     max_delay: float | None = None,
+    retry_delay: float | None = None,
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
@@ -61,13 +62,15 @@ def lock(
             twice the lease.
         note: One line for others who want the lock.
         every: Makes the block a job, which one machine runs once per this many seconds. The others get
-            `NotDue`. The run has succeeded if the block ends without an exception.
+            `NotDue`. The run has succeeded if the block ends without an exception, or calls `sys.exit(0)`.
         schedule: Like `every`, but once for each time of a cron expression, such as `"0 2 * * 1-5"`.
-        timezone: The time zone of the schedule, such as `"Europe/Berlin"`. The default is that of the agent.
+        timezone: The time zone of the schedule, such as `"Europe/Berlin"`. The default is `CRON_TZ`, or else
+            the zone that the job already has, or else that of the agent.
         job: The name of the job, so that several jobs can share a lock. The default is that of the lock.
         attempts: The most runs for one time, on all machines together. Later calls get `JobWithheld`, as
             they do while the job is paused.
         max_delay: Seconds after a time of `schedule` from which no run starts. Later calls get `JobWithheld`.
+        retry_delay: Seconds to wait after a failed run, and twice as many after each further one.
         now: Runs the job out of turn and records that. A success stands for the run that was due.
         grace: Seconds that the work needs to stop. The lock counts as lost that long before its deadline.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
@@ -88,6 +91,7 @@ def lock(
         now,
         grace,
         max_delay,
+        retry_delay,
     )
     return _LockContextManager(Session(options, agent), on_lost)
 
@@ -447,5 +451,5 @@ class _LockContextManager:
             raise
 
         loss = session.outcome(error)
-        if loss and (error is None or error is self._interrupter.exception):
+        if loss and (error is None or session.has_succeeded() or error is self._interrupter.exception):
             raise loss from error

@@ -31,6 +31,8 @@ class Run:
     """Whether somebody has broken its lock."""
     may_be_old: bool = False
     """Whether the agent is in the wrong group, whose runs are not those of the right one."""
+    output: str | None = None
+    """The end of its output, if it is the last run that has failed with --keep-output. Only in a history."""
 
 
 @dataclass(frozen=True)
@@ -104,6 +106,7 @@ def to_run(run: Proto, may_be_old: bool = False) -> Run:
         out_of_turn=run.out_of_turn,
         broken=run.broken,
         may_be_old=may_be_old,
+        output=run.output if run.HasField("output") else None,
     )
 
 

@@ -243,6 +243,8 @@ class LockCall(Notifier):
                 case "skipped":
                     self._warn_of_mismatch(event.skipped)
                     raise NotDue(self._options.job or self._name, to_run(event.skipped))
+                case "warning":
+                    self._warn(event.warning)
                 case "renewed" if self._lock:
                     self._lock._deadline = event.renewed.deadline_ns / 1e9
                 case "lost":

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import os
 import secrets
 import time
 from dataclasses import dataclass
@@ -35,6 +36,7 @@ class LockOptions:
     now: bool = False
     grace: float | None = None
     max_delay: float | None = None
+    retry_delay: float | None = None
 
     @property
     def is_job(self) -> bool:
@@ -46,6 +48,7 @@ class LockOptions:
         _check_range("ttl", self.ttl, TTL_MIN)
         _check_range("every", self.every, PERIOD_MIN)
         _check_range("max_delay", self.max_delay, PERIOD_MIN)
+        _check_range("retry_delay", self.retry_delay, 0)
         check_count("permits", self.permits)
         check_count("attempts", self.attempts)
         check_texts(name=self.name, schedule=self.schedule, timezone=self.timezone, job=self.job)
@@ -57,6 +60,8 @@ class LockOptions:
     def _check_job(self) -> None:
         if not self.is_job and (self.timezone, self.job, self.attempts) != (None, None, None):
             raise ValueError("timezone, job and attempts need schedule or every")
+        if not self.is_job and self.retry_delay is not None:
+            raise ValueError("retry_delay needs schedule or every")
         if self.every and self.schedule is not None:
             raise ValueError("a job has either schedule or every")
         if self.max_delay is not None and self.schedule is None:
@@ -114,12 +119,16 @@ class LockRequest:
         if options.now:
             return {"now": True, "called_ms": self._called_ms, "name": options.job}
 
+        # Without a zone, the agent uses that of the job, or else its own.
+        variable = None if options.timezone else os.environ.get("CRON_TZ")
         return {
             "every_ms": _to_ms(options.every),
             "called_ms": self._called_ms,
             "schedule": options.schedule,
             "max_delay_ms": _to_ms(options.max_delay),
-            "timezone": options.timezone,
+            "retry_delay_ms": _to_ms(options.retry_delay),
+            "timezone": options.timezone or variable,
+            "timezone_origin": "ORIGIN_VARIABLE" if variable else None,
             "name": options.job,
             "attempts": options.attempts,
         }

@@ -14,6 +14,7 @@ from functools import partial
 
 from . import _advice, _api, _calls, _lock
 from ._errors import LockLost, NoAgent, NotSent, Unavailable
+from ._exits import exits_with_zero, is_complete
 from ._held import Block
 from ._io import runners
 from ._io.loop import Task
@@ -120,7 +121,7 @@ class Session(Notifier):
             self.lock._end(None)
         self.leave_block()
 
-        self._exit_code = (0 if error is None else 1) if self._options.is_job else None
+        self._exit_code = (0 if is_complete(error) else 1) if self._options.is_job else None
         self._is_finished = True
         self._call.notify()
 
@@ -136,13 +137,17 @@ class Session(Notifier):
     def is_awaitable(self) -> bool:
         return self._worker.is_awaitable()
 
+    def has_succeeded(self) -> bool:
+        """After `finish`, whether this is a job that has done its work."""
+        return self._exit_code == 0
+
     def outcome(self, error: BaseException | None) -> LockLost | None:
         """Returns an error if the lock was lost, or if this is a job whose success may not be recorded."""
         self._log_warnings()
-        if self._options.is_job and _exits_with_zero(error):
+        if self._exit_code == 1 and exits_with_zero(error):
             _log.warning(
-                "the job %s was left by sys.exit(0), which counts as a failure, so it will run again; "
-                "if its work is done, call sys.exit after the with block",
+                "the job %s was interrupted by sys.exit(0), as from a signal handler; that counts as a "
+                "failure, so it will run again",
                 self._options.job or self._name,
             )
 
@@ -246,14 +251,6 @@ class Session(Notifier):
     def _warn(self, warning: str) -> None:
         self._warnings.append(warning)
         self.notify()
-
-
-def _exits_with_zero(error: BaseException | None) -> bool:
-    """Whether the process will report a success. A signal handler may still have ended the work halfway."""
-    # If another task or a handler of the event loop exits, `asyncio.run` cancels this task.
-    while error is not None and not isinstance(error, SystemExit | Exception):
-        error = error.__context__
-    return isinstance(error, SystemExit) and error.code in (None, 0)
 
 
 def log_loss(error: LockLost) -> None:

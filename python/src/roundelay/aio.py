@@ -71,6 +71,7 @@ def lock(
     job: str | None = None,
     attempts: int | None = None,
     max_delay: float | None = None,
+    retry_delay: float | None = None,
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
@@ -101,6 +102,7 @@ def lock(
         now,
         grace,
         max_delay,
+        retry_delay,
     )
     return _LockContextManager(Session(options, agent), on_lost)
 
@@ -436,7 +438,8 @@ class _LockContextManager:
             await _wait(self._session, self._session.is_closed)
 
         loss = self._session.outcome(error)
-        if loss and (error is None or (is_own and isinstance(error, asyncio.CancelledError))):
+        is_cancelled = is_own and isinstance(error, asyncio.CancelledError)
+        if loss and (error is None or self._session.has_succeeded() or is_cancelled):
             raise loss from error
 
 
