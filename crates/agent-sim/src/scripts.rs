@@ -2,6 +2,7 @@
 
 mod audiences;
 mod call_limits;
+mod crontabs;
 mod doctor;
 mod durable;
 mod durations;
@@ -110,12 +111,15 @@ fn observed() -> Setup {
     Setup { observers: 1, ..Setup::of(3) }
 }
 
+fn local_agent() -> Target {
+    Target { address: "127.0.0.1:7464".into(), is_default: false, credentials: None }
+}
+
 /// Takes the lock `service` at the local agent, as `roundelay lock` does.
 async fn acquire(grace: Duration) -> Holder {
-    let target = Target { address: "127.0.0.1:7464".into(), is_default: false, credentials: None };
     let grace_ms = grace.as_millis() as u64;
     let message = v1::LockRequest { lock: "service".into(), grace_ms, ..<_>::default() };
 
-    let request = Request::new(target, Options { message, ..<_>::default() }, ()).unwrap();
+    let request = Request::new(local_agent(), Options { message, ..<_>::default() }, ()).unwrap();
     request.until_granted().await.unwrap()
 }

@@ -2,13 +2,14 @@
 //! A quarter of the jobs have a period instead.
 //!
 //! The members run only the [`scheduler`], so that weeks take a millisecond. Their view is fixed, and
-//! the lock is a variable: [`run`](crate::run) has the faults of both. `ledger` checks each answer, and `by_hand` those
-//! that follow a run by hand.
+//! the lock is a variable: [`run`](crate::run) has the faults of both. `ledger` checks each answer, `by_hand` those
+//! that follow a run by hand, and `retries` those that follow a failure.
 
 mod by_hand;
 mod caller;
 mod ledger;
 mod members;
+mod retries;
 
 use crate::dice::Dice;
 use by_hand::ByHand;
@@ -16,11 +17,12 @@ use caller::{Caller, DAY_MS, Kind, MINUTE_MS, Times};
 use core::time::Duration;
 use ledger::{Duty, Ledger};
 use members::{COUNT, Members, name};
+use retries::Retries;
 use roundelay_agent_core::timing::CallAge;
 use roundelay_core::{
     Time,
     jobs::Outcome,
-    scheduler::{self, Answer, Command, Notice, Request, Timing},
+    scheduler::{self, Answer, Command, Failure, Notice, Request, Timing},
     tokenring::{LockName, Ticket},
 };
 use std::collections::BTreeMap;
@@ -43,6 +45,10 @@ pub struct Report {
     pub cron_by_hand: u64,
     /// The same for calls with a period.
     pub every_by_hand: u64,
+    /// The calls of a service whose machine had tried their time.
+    pub tried: u64,
+    /// The calls that have come during the pause after a failure.
+    pub early: u64,
 }
 
 /// A rule that callers leave out, which shows that runs can fail.
@@ -81,6 +87,7 @@ pub fn run(seed: u64, omission: Option<Omission>) -> Result<Report, String> {
         counter: 0,
         ledger: Ledger::default(),
         by_hand: ByHand::default(),
+        retries: Retries::default(),
     };
 
     for _ in 0..STEPS {
@@ -106,6 +113,7 @@ struct Run {
     counter: u64,
     ledger: Ledger,
     by_hand: ByHand,
+    retries: Retries,
 }
 
 struct Call {
@@ -307,6 +315,7 @@ impl Run {
             Phase::Confirmed => {
                 self.watch();
                 self.ledger.on_begin(&mut call.duty);
+                self.retries.on_begin();
                 call.phase = Phase::Beginning;
 
                 let fence = self.next_number();
@@ -325,13 +334,18 @@ impl Run {
             Phase::Running { fence } => {
                 let fails = self.dice.chance(self.failures);
                 call.phase = Phase::Reporting { fence, has_succeeded: !fails };
-                if !fails {
+
+                let mut failure = Failure::new(self.clock(call.at));
+                failure.is_stopped = self.dice.chance(200);
+                if fails {
+                    self.retries.on_failure(fence, &failure);
+                } else {
                     self.by_hand.on_success(fence);
                     self.ledger.may_settle(call.request.scheduled_ms().unwrap_or(self.now_ms));
                 }
 
-                let report =
-                    scheduler::Report::Ended(Outcome { duration_ms: 1, exit_code: fails.into() });
+                let outcome = Outcome { duration_ms: 1, exit_code: fails.into() };
+                let report = scheduler::Report::of_end(outcome, failure);
                 self.members.command(
                     call.at,
                     Command::Report { ticket, job: None, lock: job(), fence, report },
@@ -350,6 +364,8 @@ impl Run {
         let Some(mut call) = self.calls.remove(&ticket) else { return Ok(true) };
         self.ledger.check(&call.request, call.duty, &answer, self.clock(call.at))?;
         self.by_hand.check(&call.request, &answer)?;
+        let clock_ms = self.clock(call.at);
+        self.retries.check(&call.request, &answer, clock_ms)?;
 
         call.phase = match (call.phase, answer) {
             (Phase::Announcing, Answer::Recorded) => Phase::Waiting,

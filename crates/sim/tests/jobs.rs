@@ -26,6 +26,10 @@ fn settled_times_stay_settled() {
         "calls from cron that a run by hand has stood for, with a schedule and a period: {by_hand:?}"
     );
     assert!(by_hand.iter().all(|total| *total >= reports.len() as u64 / 4));
+
+    let held_back = [total(|it| it.tried), total(|it| it.early)];
+    println!("calls that had tried their time, and calls during a pause: {held_back:?}");
+    assert!(held_back.iter().all(|total| *total >= reports.len() as u64 / 20));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A due job runs once, however many machines call it.
 
-use super::{observed, on_fleet};
+use super::{OBSERVER, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs, trace,
@@ -146,5 +146,59 @@ fn stopped_run_uses_up_its_attempt() {
         let is_due =
             fleet.call(1, async move |client| matches!(call(client).await.unwrap(), Turn::Due(_)));
         assert!(!is_due, "the job runs twice with one attempt");
+    });
+}
+
+#[test]
+fn next_attempt_waits_without_the_lock() {
+    on_fleet(observed(), |fleet| {
+        let callers = [0, 1, OBSERVER].map(|at| {
+            fleet.spawn(at, async {
+                let job = connect().await.job("backup", Schedule::Every(DAY)).retry_delay(secs(20));
+                let Turn::Due(guard) = job.await.unwrap() else { panic!("not due") };
+
+                let started = trace::now();
+                guard.finish(1).await.unwrap();
+                started
+            })
+        });
+
+        fleet.wait(secs(5));
+        fleet.call(2, async |client| {
+            drop(client.with_timeout(secs(5)).lock("backup").await.unwrap());
+        });
+
+        let mut starts = callers.map(|caller| fleet.join(caller));
+        starts.sort_unstable();
+        for (pair, pause) in starts.windows(2).zip([20, 40]) {
+            let waited = pair[1].saturating_sub(pair[0]);
+            assert!((secs(pause - 3)..secs(pause + 7)).contains(&waited), "{starts:?}");
+        }
+    });
+}
+
+#[test]
+fn caller_without_a_time_zone_uses_that_of_the_job() {
+    on_fleet(observed(), |fleet| {
+        let daily = || Schedule::Cron("@daily".into());
+        let scheduled = fleet.call(0, async move |client| {
+            let turn = client.job("invoices", daily()).timezone("Pacific/Chatham").await.unwrap();
+            let Turn::Due(guard) = turn else { panic!("not due") };
+
+            let scheduled = guard.scheduled();
+            guard.finish(1).await.unwrap();
+            scheduled
+        });
+
+        fleet.call(OBSERVER, async move |client| {
+            let turn = client.job("invoices", daily()).await.unwrap();
+            let Turn::Due(guard) = turn else { panic!("not due") };
+            assert_eq!((guard.scheduled(), guard.attempt()), (scheduled, Some(2)));
+            guard.finish(0).await.unwrap();
+        });
+
+        let turn =
+            fleet.call(1, async move |client| client.job("invoices", daily()).await.unwrap());
+        assert!(matches!(turn, Turn::Skipped(_)), "{turn:?}");
     });
 }

@@ -13,6 +13,7 @@ mod defaults;
 mod deploy;
 mod doctor;
 mod drain;
+mod failed_jobs;
 mod gone;
 mod holders;
 mod hostile;

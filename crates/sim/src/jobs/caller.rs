@@ -55,6 +55,7 @@ pub(super) struct Caller {
     kind: Kind,
     attempts: Option<NonZeroU32>,
     max_delay_ms: Option<u64>,
+    retry_delay_ms: u64,
     /// The true time of the last call or start.
     woken_ms: u64,
 }
@@ -76,6 +77,7 @@ impl Caller {
             kind: if period.is_some() { Kind::Every } else { kind },
             attempts: NonZeroU32::new(dice.pick(&[0, 0, 2])),
             max_delay_ms: dice.chance(200).then_some(30 * MINUTE_MS),
+            retry_delay_ms: dice.pick(&[0, 0, MINUTE_MS]),
             woken_ms: now_ms,
         }
     }
@@ -137,6 +139,7 @@ impl Caller {
         request.repeats = kind != Kind::Cron;
         request.attempts = self.attempts;
         request.max_delay_ms = self.max_delay_ms;
+        request.retry_delay_ms = self.retry_delay_ms;
         request
     }
 

@@ -115,9 +115,12 @@ impl Ledger {
         self.report.settled += u64::from(matches!(skip, Skip::Settled(_)));
         self.report.cron_by_hand += u64::from(is_by_hand && duty.kind == Kind::Cron);
         self.report.every_by_hand += u64::from(is_by_hand && duty.kind == Kind::Every);
+        self.report.tried += u64::from(matches!(skip, Skip::Tried(_)));
+        self.report.early += u64::from(matches!(skip, Skip::Early(_)));
 
         let is_justified = match skip {
             Skip::Late => is_too_late,
+            Skip::Tried(_) => matches!(duty.kind, Kind::Start | Kind::Repeat),
             Skip::Settled(Cause::MadeUp | Cause::Paused) => duty.kind != Kind::Cron,
             Skip::Settled(_) | Skip::New(_) => duty.makes_up,
             _ => true,

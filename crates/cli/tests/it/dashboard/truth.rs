@@ -180,7 +180,7 @@ fn failed_jobs_and_drain(page: &mut Page) {
     group.ok(0, "lock backup --schedule @yearly -- true");
     // On a busy machine, a call can be too late for so short a period.
     wait_until("a run", || group.run(0, "lock sync --every 1s -- echo done").stdout == "done\n");
-    group.run(1, "lock report --every 1h -- false");
+    group.run(1, "lock report --every 1h --keep-output -- sh -c echo '<b>disk</b> full'; false");
 
     page.see("jobs", "overdue");
     page.see("jobs", "the run on web2 failed with exit code 1");
@@ -188,6 +188,8 @@ fn failed_jobs_and_drain(page: &mut Page) {
         "const heads = [...document.querySelectorAll('.job .head')].map((it) => it.textContent);
          return heads.join() === 'reportfailed,syncoverdue,backupsucceeded'",
     );
+    page.browser
+        .wait("return document.querySelector('.job pre')?.textContent === '<b>disk</b> full'");
     assert_contains(&group.ok(0, "jobs"), "on web2 failed with exit code 1");
 
     let _holder = group.hold(1, "leader");

@@ -317,6 +317,17 @@ fn crontabs_work_with_the_path_of_cron() {
     }
 }
 
+/// By default, systemd signals every process of a unit, and `roundelay` passes its own signal on.
+#[test]
+fn units_leave_the_signal_for_a_command_to_roundelay() {
+    let names = fs::read_dir(path("")).unwrap().map(|entry| entry.unwrap().file_name());
+    let names = names.map(|name| name.into_string().unwrap());
+
+    for name in names.filter(|name| name.ends_with(".service") && name != "roundelay.service") {
+        assert!(read(&name).lines().any(|line| line == "KillMode=mixed"), "{name}");
+    }
+}
+
 #[test]
 fn systemd_unit_is_valid() {
     let unit = read("roundelay.service");

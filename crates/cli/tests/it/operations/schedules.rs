@@ -253,6 +253,44 @@ fn repeating_caller_keeps_its_time_zone() {
 }
 
 #[test]
+fn caller_without_a_time_zone_uses_that_of_the_job() {
+    const JOB: &str = "lock report --schedule '0 0 29 2 *'";
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let start = |index, variable: &str, zone: &str, flags: &str| {
+        Process::spawn(group.command(index, &format!("{JOB} {flags}")).env(variable, zone))
+    };
+
+    let late = "--max-delay 1s -- true";
+    start(0, "CRON_TZ", "Tokyo", late).pipe("").reports(2, "cannot use CRON_TZ");
+    start(0, "CRON_TZ", "Asia/Tokyo", late).pipe("").reports(75, "Asia/Tokyo, from CRON_TZ");
+    start(1, "TZ", "UTC", late).pipe("").reports(75, "Asia/Tokyo, which the job already had");
+
+    let printing = start(1, "TZ", "UTC", "--quiet -- sh -c echo $ROUNDELAY_SCHEDULED").pipe("");
+    printing.prints(0, "-02-29T00:00:00+09:00").reports(0, "which this call uses instead of UTC");
+    start(0, "TZ", "UTC", "-- false").pipe("").reports(0, "web2 ran it");
+    start(0, "TZ", "UTC", "--repeat -- false").wait_stderr("(time zone Asia/Tokyo)");
+}
+
+#[test]
+fn second_line_for_the_same_job_is_not_skipped_in_silence() {
+    let mut group = Group::joined(1, "");
+    group.observe(1);
+    let line = |flags: &str| format!("{YEARLY} --quiet {flags}");
+
+    // Each machine may have a command of its own.
+    for (index, command) in [(0, "-- echo backup"), (1, "-- echo backup v2")] {
+        group.ok(index, &line(command));
+        group.ok(index, &line("--now -- true"));
+        assert_eq!(group.ok(index, &line(command)), "");
+        assert_eq!(group.ok(index, &line("--job report -- echo cleanup")), "");
+
+        group.run(index, &line("-- echo cleanup")).reports(2, "its own name with --job");
+    }
+    group.spawn(0, &format!("{YEARLY} --repeat -- echo edited")).wait_stderr("web1 ran it");
+}
+
+#[test]
 fn paused_job_is_skipped_also_after_a_restart() {
     let mut group = Group::joined(1, "");
     group.run(0, "jobs report --pause").reports(1, "no such job");
@@ -369,6 +407,8 @@ fn bad_flags_are_explained() {
         ("--every 1h --repeat", "--repeat"),
         ("--schedule @daily --max-delay 0s", "from 1s"),
         ("--job a", "--schedule"),
+        ("--keep-output", "--schedule"),
+        ("--schedule @daily --retry-delay 0", "longer than 0"),
     ];
 
     for (flags, words) in cases {
