@@ -64,7 +64,7 @@ pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
     Ok(Some(job))
 }
 
-/// Returns the hash with which the agent finds another line for the same job, or 0 if it should not look.
+/// Returns a hash of the command, so that the agent can find another line for the same job. 0 turns that off.
 ///
 /// The first call of `--repeat` may follow an edit of its command, so only the later ones count.
 fn command_hash(args: &Lock) -> u64 {

@@ -14,7 +14,7 @@ use tonic::{Code, Status, metadata::MetadataValue};
 
 /// The metadata key under which an error says why a job does not run.
 const WITHHELD: &str = "roundelay-job";
-/// The variable with which a crontab names its time zone.
+/// A crontab names its time zone in this variable.
 const ZONE_VARIABLE: &str = "CRON_TZ";
 
 /// Why a call does not run its job, although that has not succeeded.

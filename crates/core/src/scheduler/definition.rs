@@ -90,7 +90,7 @@ impl Job {
 
     /// Returns the time zone for a caller that names none (J25).
     ///
-    /// Two first callers may announce their zones at the same time. The one that has run the job since then decides.
+    /// Two first callers may announce their zones at the same time. A later run then decides between them.
     pub fn zone(&self) -> Option<Note> {
         let definition = self.definition()?;
         let run = self.in_turn().next_back().filter(|last| last.run.number > definition.follows);
@@ -134,7 +134,7 @@ impl Job {
         job
     }
 
-    /// Returns the definition of a call, if it replaces the current one. A retired job begins anew, and has missed no time.
+    /// Returns the definition of a call, if it replaces the current one. A retired job counts as new, and has missed no time.
     fn changed_by(&self, notice: &Notice, is_retired: bool) -> Option<Definition> {
         let Notice { request, lock, now_ms, synonym, .. } = notice;
         let current =

@@ -1,4 +1,4 @@
-//! The details of a failed run, and who may make the next attempt when (J21 to J23).
+//! The details of a failed run, and the rules for the next attempt (J21 to J23).
 
 use super::{
     due::Skip,
@@ -57,7 +57,7 @@ impl Attempt {
 }
 
 impl Job {
-    /// Returns the run with which the machine of a repeating caller has used up its turn (J21).
+    /// Returns the earlier run on the machine of a repeating caller, if that forbids another one (J21).
     ///
     /// Suppose that a job runs out of memory, and its service is restarted for that. Each start would make up for the
     /// same time. The supervisor may also stop the service before the run ends, so a stop earns only one more run.

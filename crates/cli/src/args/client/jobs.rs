@@ -79,7 +79,7 @@ pub(crate) struct JobFlags {
     #[arg(long, hide = true, requires = "repeat")]
     pub(crate) catch_up: bool,
 
-    /// The zone in which --repeat has waited for this call. It replaces that of the machine, and may have rules instead of a name.
+    /// --repeat passes its zone to each call, in place of that of the machine. The zone may have rules instead of a name.
     #[arg(long, hide = true, value_name = "ZONE", value_parser = Zone::new, requires = "repeat")]
     default_timezone: Option<Zone>,
 }
