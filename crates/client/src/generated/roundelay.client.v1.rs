@@ -20,7 +20,7 @@ pub struct LockRequest {
     #[prost(bool, tag = "5")]
     pub relayed: bool,
     /// Grant the lock only if its job is due. After a success, the last event is "skipped". For any other reason, the call fails
-    /// with ABORTED, and the metadata "roundelay-job" is "paused", "new", "settled", "late", "exhausted" or "broken". The wait ends
+    /// with ABORTED, and the metadata "roundelay-job" is "paused", "new", "settled", "late", "exhausted", "tried" or "broken". The wait ends
     /// at the next time of the schedule, or after three quarters of the period. Report the result with Unlock. Not with shared or permits, and
     /// only a job with "now" may have a wait_ms of 0.
     #[prost(message, optional, tag = "6")]
@@ -203,6 +203,8 @@ pub struct FinishJobRequest {
     pub exit_code: u32,
     #[prost(uint64, tag = "4")]
     pub duration_ms: u64,
+    #[prost(message, optional, tag = "5")]
+    pub failure: ::core::option::Option<RunFailure>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishJobResponse {}
@@ -227,7 +229,7 @@ pub struct Job {
     /// Run the job now. A success stands for the run that was due.
     #[prost(bool, tag = "6")]
     pub now: bool,
-    /// The time zone of the caller, such as "Europe/Berlin". Empty: that of the agent.
+    /// The time zone, such as "Europe/Berlin". Empty: the one that the job already has, or else that of the agent.
     #[prost(string, tag = "7")]
     pub timezone: ::prost::alloc::string::String,
     /// Name of the job, so that several jobs can share a lock. Empty: that of the lock.
@@ -241,6 +243,7 @@ pub struct Job {
     #[prost(bool, tag = "10")]
     pub catch_up: bool,
     /// With schedule: the caller stays, and calls at each time. A call that is delayed does not make up for a settled time.
+    /// Its machine tries each time once, or twice if the first run was stopped (see RunFailure).
     #[prost(bool, tag = "11")]
     pub repeats: bool,
     /// The same as schedule.
@@ -255,6 +258,76 @@ pub struct Job {
     /// Set by an observer: a StatusResponse.clock_ns of the member, from before it has measured age_ms.
     #[prost(uint64, optional, tag = "15")]
     pub age_clock_ns: ::core::option::Option<u64>,
+    /// The pause after the first failed run for a time, in milliseconds. It doubles with each further one. The call waits
+    /// meanwhile, without the lock. It fails as "exhausted" if the pause is longer than it may wait.
+    #[prost(uint64, tag = "16")]
+    pub retry_delay_ms: u64,
+    /// Where "timezone" comes from.
+    #[prost(enumeration = "job::Origin", tag = "17")]
+    pub timezone_origin: i32,
+    /// With schedule: a hash of the work, or 0. The call fails with FAILED_PRECONDITION instead of being skipped, if its agent
+    /// has had a call with another hash for the same job and time. The agent keeps the hash in its memory, and sends it nowhere.
+    #[prost(fixed64, tag = "18")]
+    pub command_hash: u64,
+}
+/// Nested message and enum types in `Job`.
+pub mod job {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Origin {
+        /// The caller has chosen the zone.
+        Caller = 0,
+        /// The same, with the variable CRON_TZ.
+        Variable = 1,
+        /// It is the zone of the caller's machine, and applies only if the job has none.
+        Machine = 2,
+        /// The job had this zone earlier. It applies only if the job has none now.
+        Job = 3,
+    }
+    impl Origin {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Caller => "ORIGIN_CALLER",
+                Self::Variable => "ORIGIN_VARIABLE",
+                Self::Machine => "ORIGIN_MACHINE",
+                Self::Job => "ORIGIN_JOB",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "ORIGIN_CALLER" => Some(Self::Caller),
+                "ORIGIN_VARIABLE" => Some(Self::Variable),
+                "ORIGIN_MACHINE" => Some(Self::Machine),
+                "ORIGIN_JOB" => Some(Self::Job),
+                _ => None,
+            }
+        }
+    }
+}
+/// The details of a run that has failed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunFailure {
+    /// The caller was asked to stop, as at a shutdown. The next run then needs no pause.
+    #[prost(bool, tag = "1")]
+    pub stopped: bool,
+    /// The output of the run. All members store its last 4 KiB, and every client of the group can read them.
+    #[prost(string, optional, tag = "2")]
+    pub output: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// One run of a job.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -298,6 +371,9 @@ pub struct Run {
     /// Only in the events of a call: says so if this run had another period, schedule or time zone than the call.
     #[prost(string, tag = "15")]
     pub mismatch: ::prost::alloc::string::String,
+    /// Only in a history, and only for the last run that has had one: see RunFailure. It may contain control characters.
+    #[prost(string, optional, tag = "16")]
+    pub output: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The job is due.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -310,10 +386,13 @@ pub struct Due {
     pub scheduled_ms: ::core::option::Option<u64>,
     #[prost(uint32, tag = "3")]
     pub attempt: u32,
+    /// The time zone of the schedule that has this time. Empty for a period.
+    #[prost(string, tag = "4")]
+    pub timezone: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobsRequest {
-    /// Lists only this job, with its history. Empty: all jobs, without their histories.
+    /// Lists only this job, with its history. Empty: all jobs that are not retired, without their histories.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// Set by an observer that drains: lists nothing, and answers whether this call would be skipped.
@@ -376,6 +455,9 @@ pub struct JobInfo {
     /// With the history: the times that had no run, oldest first.
     #[prost(message, repeated, tag = "16")]
     pub dropped: ::prost::alloc::vec::Vec<DroppedTimes>,
+    /// Set if the job is retired (see OfferJobs): when its last offer ended.
+    #[prost(uint64, optional, tag = "17")]
+    pub retired_ms: ::core::option::Option<u64>,
 }
 /// Consecutive times of a schedule that had no run, for one reason.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -422,6 +504,49 @@ pub struct PauseJobRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PauseJobResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OfferJobsRequest {
+    /// Tells the crontabs of one machine apart, such as by their paths: one line of at most 200 bytes.
+    #[prost(string, tag = "1")]
+    pub crontab: ::prost::alloc::string::String,
+    /// All jobs of the crontab, at most 1000.
+    #[prost(message, repeated, tag = "2")]
+    pub jobs: ::prost::alloc::vec::Vec<OfferedJob>,
+    /// Set by an observer to its own name.
+    #[prost(string, tag = "3")]
+    pub machine: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferedJob {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// The job as in its calls, with a schedule. Set catch_up only in the first offer of a line, and after its schedule has
+    /// changed. The group then records the schedule, as it does for a job that is new or retired.
+    #[prost(message, optional, tag = "2")]
+    pub job: ::core::option::Option<Job>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OfferJobsResponse {
+    /// One for each job of the request, in the same order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<OfferResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferResult {
+    /// The time zone that applies to the schedule.
+    #[prost(string, tag = "1")]
+    pub timezone: ::prost::alloc::string::String,
+    /// Whether the latest time may still need a run, so that a call with catch_up should follow. Only the offer that
+    /// records the schedule finds that out.
+    #[prost(bool, tag = "2")]
+    pub is_due: bool,
+    /// Why the group does not accept the job, for people. Empty if it does.
+    #[prost(string, tag = "3")]
+    pub refusal: ::prost::alloc::string::String,
+    /// As in LockEvent. Only the offer that records the schedule has one.
+    #[prost(string, tag = "4")]
+    pub warning: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeftoverRequest {
     #[prost(string, tag = "1")]
@@ -465,7 +590,7 @@ pub struct HoldersResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockEvent {
-    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<lock_event::Kind>,
 }
 /// Nested message and enum types in `LockEvent`.
@@ -489,6 +614,9 @@ pub mod lock_event {
         /// Only if the request has "hold". It may come before "granted".
         #[prost(message, tag = "7")]
         Held(super::Held),
+        /// Only for a job: a text for people, if the call uses another time zone than that of its machine.
+        #[prost(string, tag = "8")]
+        Warning(::prost::alloc::string::String),
     }
 }
 /// The lock has become a hold, or an ordinary lock again.
@@ -568,7 +696,7 @@ pub struct Lost {
     #[prost(bool, optional, tag = "3")]
     pub broken: ::core::option::Option<bool>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockRequest {
     /// Ticket of the grant.
     #[prost(uint64, tag = "1")]
@@ -583,6 +711,9 @@ pub struct UnlockRequest {
     /// Processes that know this grant go on without the lock. The agent accepts their changes even after its restart.
     #[prost(bool, tag = "4")]
     pub leaves_processes: bool,
+    /// Counts only with an exit code other than 0.
+    #[prost(message, optional, tag = "5")]
+    pub failure: ::core::option::Option<RunFailure>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockResponse {}
@@ -2624,6 +2755,33 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PauseJob"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says which jobs a crontab of this machine has now. Repeat the call every minute, and after each change. An offer lasts
+        /// until a later call for the same crontab lacks the job, however long the caller is away. A job is retired when all its
+        /// offers have ended: it then raises no alert, is not listed, and gives its place to a new job.
+        pub async fn offer_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OfferJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OfferJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/OfferJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "OfferJobs"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         pub async fn report_leftover(
             &mut self,
@@ -3641,6 +3799,16 @@ pub mod agent_server {
             tonic::Response<super::PauseJobResponse>,
             tonic::Status,
         >;
+        /// Says which jobs a crontab of this machine has now. Repeat the call every minute, and after each change. An offer lasts
+        /// until a later call for the same crontab lacks the job, however long the caller is away. A job is retired when all its
+        /// offers have ended: it then raises no alert, is not listed, and gives its place to a new job.
+        async fn offer_jobs(
+            &self,
+            request: tonic::Request<super::OfferJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OfferJobsResponse>,
+            tonic::Status,
+        >;
         /// Records that a command has ended, but that a process that it has started still keeps the lock.
         async fn report_leftover(
             &self,
@@ -4633,6 +4801,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PauseJobSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/OfferJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct OfferJobsSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::OfferJobsRequest>
+                    for OfferJobsSvc<T> {
+                        type Response = super::OfferJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OfferJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::offer_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OfferJobsSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

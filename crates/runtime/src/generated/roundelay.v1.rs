@@ -229,6 +229,20 @@ pub struct JobRecord {
     pub gaps: ::prost::alloc::vec::Vec<JobGap>,
     #[prost(uint64, tag = "10")]
     pub called_ms: u64,
+    #[prost(message, repeated, tag = "11")]
+    pub offers: ::prost::alloc::vec::Vec<JobOffer>,
+}
+/// A crontab has a line for the job, or had one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobOffer {
+    #[prost(uint64, tag = "1")]
+    pub serial: u64,
+    #[prost(string, tag = "2")]
+    pub machine: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub crontab: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "4")]
+    pub withdrawn_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobDefinition {
@@ -279,6 +293,19 @@ pub struct JobAttempt {
     /// How long a run out of turn has waited for its lock.
     #[prost(uint64, tag = "7")]
     pub waited_ms: u64,
+    #[prost(message, optional, tag = "8")]
+    pub failure: ::core::option::Option<JobFailure>,
+}
+/// The details of a failed run.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobFailure {
+    #[prost(uint64, tag = "1")]
+    pub ended_ms: u64,
+    #[prost(bool, tag = "2")]
+    pub is_stopped: bool,
+    /// Only one run of a job has this.
+    #[prost(string, optional, tag = "3")]
+    pub output: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The time that a run counts for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
