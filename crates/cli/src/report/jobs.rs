@@ -313,13 +313,14 @@ mod tests {
     use super::*;
 
     fn described(outputs: &[Option<&str>]) -> String {
-        let run = |output: &Option<&str>| v1::Run {
+        let run = |output: Option<&str>| v1::Run {
             machine: "web2".into(),
             exit_code: Some(1),
             output: output.map(String::from),
             ..<_>::default()
         };
-        let job = v1::JobInfo { history: outputs.iter().map(run).collect(), ..<_>::default() };
+        let job =
+            v1::JobInfo { history: outputs.iter().copied().map(run).collect(), ..<_>::default() };
         describe(&[job.into()])
     }
 

@@ -303,7 +303,8 @@ mod tests {
 
     #[test]
     fn chunk_of_the_largest_jobs_fits_into_a_message() {
-        let chunk = Message::new(1, 1, false, vec![Arc::new(largest_job()); CHUNK]);
+        let job = Arc::new(largest_job());
+        let chunk = Message::new(1, 1, false, vec![job; CHUNK]);
         let kind = Some(v1::message::Kind::Jobs(from_jobs(&chunk)));
         let bytes = v1::Message { kind }.encode_to_vec();
 

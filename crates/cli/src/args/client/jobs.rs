@@ -24,7 +24,7 @@ pub(crate) struct JobFlags {
     #[arg(long, value_name = "CRON", value_parser = schedule, conflicts_with = "every")]
     pub(crate) schedule: Option<String>,
 
-    /// Time zone of the schedule, such as Europe/Berlin [default: the variable CRON_TZ, or else the zone that the job
+    /// Time zone of the schedule, such as Europe/Berlin [default: the variable `CRON_TZ`, or else the zone that the job
     /// already has, or else that of this machine]
     #[arg(long, value_name = "ZONE", value_parser = Zone::named, requires = "is_job")]
     pub(crate) timezone: Option<Zone>,
