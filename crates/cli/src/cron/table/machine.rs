@@ -1,0 +1,42 @@
+//! The users and programs of a machine, which tell a user column from a command.
+
+use nix::unistd::User;
+use std::{env, ffi::OsString};
+
+/// Cron searches these directories if `PATH` is not set.
+const DEFAULT_PATH: &str = "/usr/bin:/bin";
+
+pub(super) trait Machine {
+    fn has_user(&self, name: &str) -> bool;
+
+    /// Looks for a name or an absolute path. `path` is the `PATH` of the crontab, if that has one.
+    fn has_program(&self, name: &str, path: Option<&str>) -> bool;
+}
+
+pub(super) struct ThisMachine;
+
+impl Machine for ThisMachine {
+    fn has_user(&self, name: &str) -> bool {
+        matches!(User::from_name(name), Ok(Some(_)))
+    }
+
+    fn has_program(&self, name: &str, path: Option<&str>) -> bool {
+        let path = path.map(OsString::from).or_else(|| env::var_os("PATH"));
+        which::which_in(name, Some(path.unwrap_or_else(|| DEFAULT_PATH.into())), "/").is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_and_programs_are_looked_up() {
+        assert!(ThisMachine.has_user("root"));
+        assert!(!ThisMachine.has_user("no-such-user"));
+
+        assert!(ThisMachine.has_program("sh", None));
+        assert!(ThisMachine.has_program("/bin/sh", Some("/no/such/directory")));
+        assert!(!ThisMachine.has_program("sh", Some("/no/such/directory")));
+    }
+}
