@@ -2,6 +2,7 @@
 
 mod admin;
 pub(crate) mod calls;
+mod cron;
 pub(crate) mod doctor;
 mod first_process;
 mod force;
@@ -24,8 +25,10 @@ mod resize;
 mod same_agent;
 mod show;
 mod texts;
+mod times;
 mod unlock;
 
+pub(crate) use cron::caller::{is_caller, run_caller};
 pub(crate) use front::is_keeper;
 pub(crate) use incoming::witness::{is_witness, run_witness};
 pub(crate) use lock::run_keeper;
@@ -55,6 +58,7 @@ pub(crate) async fn run(command: Client, line: &[OsString]) -> anyhow::Result<Ex
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,
         Client::Jobs(args) => jobs::run(args).await,
+        Client::Cron(args) => cron::run(args).await,
         Client::Init(args) => init::run(args).await,
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => force::run(args).await,

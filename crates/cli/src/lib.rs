@@ -65,6 +65,9 @@ fn start() -> anyhow::Result<ExitCode> {
     if commands::is_keeper() {
         return block_on(commands::run_keeper());
     }
+    if commands::is_caller() {
+        return block_on(commands::run_caller());
+    }
     if commands::is_witness() {
         return commands::run_witness();
     }

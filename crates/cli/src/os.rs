@@ -8,11 +8,12 @@ mod linux;
 mod portable;
 
 use roundelay::file;
+use roundelay_program::output::blocking;
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use std::{
     env,
     fs::{self, File},
-    io,
+    io::{self, Write as _},
     process::{self, Command},
 };
 
@@ -106,6 +107,19 @@ pub(crate) fn anonymous_file() -> io::Result<File> {
     let file = file::options().read(true).create_new(true).open(&path)?;
     fs::remove_file(path)?;
     Ok(file)
+}
+
+/// Waits for a slow reader, even if another process has made the stream non-blocking.
+pub(crate) fn write_all(mut target: &File, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        match blocking(|| target.write(bytes)) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(count) => bytes = &bytes[count..],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// Makes the standard output survive a power failure. On macOS, `fsync` leaves it in the cache of the disk.

@@ -2,6 +2,7 @@
 
 mod json;
 
+pub use json::is_json;
 pub use roundelay_client::LOG_TARGET as TARGET;
 
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
     text::{escape, escape_lines},
 };
 use clap::ValueEnum as _;
-use json::{Lines, is_json};
+use json::Lines;
 use std::{
     env,
     io::{self, IsTerminal as _, Write as _},

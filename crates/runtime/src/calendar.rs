@@ -16,6 +16,7 @@ mod zone;
 pub use zone::Zone;
 
 use croner::Cron;
+use expression::Seconds;
 use roundelay_core::{
     Name,
     jobs::Call,
@@ -97,15 +98,12 @@ impl Calendar {
     ///
     /// A caller that `repeats` on its own has a use for seconds, which cron has not.
     pub fn warning(&self, now_ms: u64, repeats: bool) -> Option<String> {
-        let expression = &self.schedule.expression;
-        let pitfall = expression::pitfall(expression.as_str(), repeats)?;
+        self.warning_for(if repeats { Seconds::Possible } else { Seconds::Unlikely }, now_ms)
+    }
 
-        let times: Vec<String> =
-            self.upcoming(now_ms).take(3).map(|it| self.zone.format(it)).collect();
-        Some(format!(
-            "the schedule '{expression}' {pitfall}. Its next times are {}",
-            times.join(", ")
-        ))
+    /// Like [`Self::warning`], for a line of a crontab. Such a line has seconds only on purpose.
+    pub fn crontab_warning(&self, now_ms: u64) -> Option<String> {
+        self.warning_for(Seconds::Meant, now_ms)
     }
 
     /// Returns the request for a call. It belongs to the latest time, or to the next one if that is very near.
@@ -134,6 +132,18 @@ impl Calendar {
         self.schedule == other.schedule
             || self.zone.agrees_with(&other.zone, now_ms)
                 && self.upcoming(now_ms).eq(other.upcoming(now_ms))
+    }
+
+    fn warning_for(&self, seconds: Seconds, now_ms: u64) -> Option<String> {
+        let expression = &self.schedule.expression;
+        let pitfall = expression::pitfall(expression.as_str(), seconds)?;
+
+        let times: Vec<String> =
+            self.upcoming(now_ms).take(3).map(|it| self.zone.format(it)).collect();
+        Some(format!(
+            "the schedule '{expression}' {pitfall}. Its next times are {}",
+            times.join(", ")
+        ))
     }
 
     fn upcoming(&self, now_ms: u64) -> impl Iterator<Item = u64> {

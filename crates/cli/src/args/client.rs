@@ -1,10 +1,12 @@
 //! The commands that talk to an agent.
 
 mod address_source;
+mod cron;
 mod jobs;
 mod leave;
 mod locks;
 
+pub(crate) use cron::Cron;
 pub(crate) use jobs::Jobs;
 pub(crate) use leave::Leave;
 pub(crate) use locks::{Holds, Lock, Unlock};
@@ -29,6 +31,7 @@ use roundelay_client::{
 };
 use roundelay_program::args::{Keys, OutputArgs, check_path, duration, item, number, whole};
 use std::{
+    ffi::OsString,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -95,7 +98,9 @@ pub(crate) enum Client {
     Unlock(Unlock),
     /// List locks with their holders and waiters
     Locks(Locks),
-    /// List, pause or resume the jobs that `lock` runs
+    /// Run a crontab, with each of its lines on one machine
+    Cron(Cron),
+    /// List, pause or resume the jobs of `cron` and `lock`
     Jobs(Jobs),
     /// List the members and observers, and whether they respond
     #[command(after_help = MEMBERS)]
@@ -596,6 +601,24 @@ impl AgentTarget {
     /// Connects to the agent.
     pub(crate) async fn reach(&self) -> anyhow::Result<Agent> {
         self.to_target().reach(Patience::Brief).await
+    }
+
+    /// Returns the flags with which another command uses the same agent.
+    pub(crate) fn flags(&self) -> Vec<OsString> {
+        let Keys { group_key, ca, cert, cert_key } = &self.keys;
+        let keys = [("group-key", group_key), ("ca", ca), ("cert", cert), ("cert-key", cert_key)];
+
+        let mut flags = Vec::new();
+        if !self.source.is_default {
+            flags.push(OsString::from(format!("--agent={}", self.address)));
+        }
+        for (name, path) in keys {
+            let Some(path) = path else { continue };
+            let mut flag = OsString::from(format!("--{name}="));
+            flag.push(path);
+            flags.push(flag);
+        }
+        flags
     }
 
     pub(crate) fn to_target(&self) -> Target {

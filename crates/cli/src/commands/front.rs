@@ -29,6 +29,7 @@ use rustix::{
     termios::tcgetpgrp,
 };
 use std::{
+    cell::Cell,
     env,
     ffi::{CStr, OsStr, OsString},
     fs::File,
@@ -122,6 +123,19 @@ impl Messages {
 
 /// Starts a keeper with this command line, and serves it until it exits.
 pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended> {
+    let stdin = io::stdin();
+    let stdout = io::stdout();
+    let stderr = io::stderr();
+    call_with(args, line, [stdin.as_fd(), stdout.as_fd(), stderr.as_fd()], &Cell::new(false)).await
+}
+
+/// Like [`call`], for a command with these streams. Sets `has_held` before the command can start.
+pub(super) async fn call_with(
+    args: &Lock,
+    line: &[OsString],
+    streams: [BorrowedFd<'_>; 3],
+    has_held: &Cell<bool>,
+) -> anyhow::Result<Ended> {
     // Some supervisors ignore SIGCHLD. Without a handler, the keeper's exit status would be lost.
     let changes = signal(SignalKind::child())?;
     // Children from before an `exec` have nothing to do with the lock.
@@ -137,12 +151,11 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
     let mut messages = Messages::new(args.format);
 
     // An error means that the keeper has exited, which is handled below.
-    let _ = send_arguments(&link, line);
+    let _ = send_arguments(&link, line, streams);
     link.set_nonblocking(true)?;
     let link = UnixStream::from_std(link)?;
 
-    let mut has_held = false;
-    let served = serve_keeper(&link, signals, &mut messages, &mut has_held);
+    let served = serve_keeper(&link, signals, &mut messages, has_held);
     let (connection, status) = tokio::try_join!(served, wait_for_exit(keeper, changes))?;
 
     // A killed keeper may have left half a line.
@@ -164,7 +177,7 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
         join(guarded::kill_descendants(&unrelated), async { print_error(text) }).await.1?;
         args.lost_exit_code
     } else if killer.is_some() && !is_terminated {
-        let outcome = if has_held { "may have run" } else { "was not run" };
+        let outcome = if has_held.get() { "may have run" } else { "was not run" };
         print_error(format!(
             "the process that waited for the lock {name} was killed; the command {outcome}"
         ))?;
@@ -176,7 +189,7 @@ pub(super) async fn call(args: &Lock, line: &[OsString]) -> anyhow::Result<Ended
     if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
         exit::by_signal(killer);
     }
-    Ok(Ended { code, has_held })
+    Ok(Ended { code, has_held: has_held.get() })
 }
 
 /// Starts the keeper. One end of the link also serves as its output, since the terminal may soon
@@ -196,14 +209,14 @@ fn spawn_keeper(link: Pipe) -> io::Result<Pid> {
     Ok(Pid::from_child(&keeper))
 }
 
-/// Sends the keeper its arguments and the streams of the command.
-fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
+/// Sends a child its [`Arguments`].
+pub(super) fn send_arguments(
+    mut link: &Pipe,
+    line: &[OsString],
+    streams: [BorrowedFd<'_>; 3],
+) -> anyhow::Result<()> {
     let line = line.iter().map(|word| word.as_bytes()).collect::<Vec<_>>().join(&0);
     let length = u32::try_from(line.len())?.to_ne_bytes();
-    let stdin = io::stdin();
-    let stdout = io::stdout();
-    let stderr = io::stderr();
-    let streams = [stdin.as_fd(), stdout.as_fd(), stderr.as_fd()];
     send(link, &length, &streams)?;
     Ok(link.write_all(&line)?)
 }
@@ -215,7 +228,7 @@ async fn serve_keeper(
     link: &UnixStream,
     mut signals: BoxStream<'static, Signal>,
     messages: &mut Messages,
-    has_held: &mut bool,
+    has_held: &Cell<bool>,
 ) -> anyhow::Result<Option<Vec<OwnedFd>>> {
     let mut connection = None;
     let mut bytes = [0; 4096];
@@ -251,7 +264,7 @@ async fn serve_keeper(
         messages.print(&text)?;
         if !files.is_empty() {
             connection = Some(files);
-            *has_held = true;
+            has_held.set(true);
             // Everything printed so far should appear before the output of the command.
             let _ = timeout(REPLY_TIMEOUT / 2, messages.flush()).await;
             let _ = link.try_write(&[READY]);
@@ -315,28 +328,45 @@ pub(super) enum FrontEvent {
 /// The standard input, output and error of the command.
 pub(super) type Streams = [OwnedFd; 3];
 
+/// The call that a process gets from its parent, over the link that is its standard input.
+pub(super) struct Arguments {
+    pub(super) link: UnixStream,
+    pub(super) line: Vec<OsString>,
+    pub(super) args: Lock,
+    pub(super) streams: Streams,
+}
+
+impl Arguments {
+    pub(super) fn receive() -> anyhow::Result<Self> {
+        const INTERNAL: &str = "this command is internal to `roundelay lock`";
+        let mut link = Pipe::from(io::stdin().as_fd().try_clone_to_owned()?);
+        let mut length = [0; 4];
+        let (_, streams) = receive(&link, &mut length).context(INTERNAL)?;
+        let streams: Streams = streams.try_into().ok().context(INTERNAL)?;
+
+        let mut bytes = vec![0_u8; u32::from_ne_bytes(length) as usize];
+        link.read_exact(&mut bytes)?;
+        let words = bytes.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
+        let line: Vec<OsString> = words.collect();
+        let parsed = args::parser::parse(&line);
+        let Ok(args::Command::Client(Client::Lock(args))) = parsed else { anyhow::bail!(INTERNAL) };
+
+        // The keeper's output shares the link, and must not block while the front is stopped.
+        link.set_nonblocking(true)?;
+        Ok(Self { link: UnixStream::from_std(link)?, line, args, streams })
+    }
+}
+
 impl Front {
     /// Receives the arguments from the front.
     pub(super) fn connect() -> anyhow::Result<(Self, Lock, Streams)> {
-        const INTERNAL: &str = "this command is internal to `roundelay lock`";
         // Signals to a whole service or job are meant for the front and the command. They have no
         // effect on this process.
         drop(catch(&FORWARDED_SIGNALS)?);
         drop(catch(&[Signal::TSTP, Signal::TTIN, Signal::TTOU])?);
         os::set_process_name(KEEPER)?;
-        let mut link = Pipe::from(io::stdin().as_fd().try_clone_to_owned()?);
-        let mut length = [0; 4];
-        let (_, streams) = receive(&link, &mut length).context(INTERNAL)?;
-        let streams = streams.try_into().ok().context(INTERNAL)?;
-        let mut line = vec![0; u32::from_ne_bytes(length) as usize];
-        link.read_exact(&mut line)?;
-        let words = line.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
-        let parsed = args::parser::parse(&words.collect::<Vec<_>>());
-        let Ok(args::Command::Client(Client::Lock(args))) = parsed else { anyhow::bail!(INTERNAL) };
 
-        // The keeper's output shares the link, and must not block while the front is stopped.
-        link.set_nonblocking(true)?;
-        let link = UnixStream::from_std(link)?;
+        let Arguments { link, args, streams, .. } = Arguments::receive()?;
         Ok((Self { link, is_gone: false, stop: None }, args, streams))
     }
 

@@ -138,8 +138,9 @@ pub(super) fn check_schedule(
     args: &Lock,
     reporter: Reporter,
 ) {
-    let Some(call) = call else { return };
     let flags = &args.job;
+    // `cron` warns when it reads its file.
+    let Some(call) = call.filter(|_| flags.cron_home.is_none()) else { return };
 
     let is_wanted = if flags.quiet && !flags.repeat {
         // Cron sends a mail only for the first run with this schedule.

@@ -8,7 +8,7 @@ mod capture;
 mod held;
 mod leftover;
 mod shared;
-mod time_limit;
+pub(super) mod time_limit;
 
 use super::{
     front::{Front, FrontEvent, Streams},
@@ -91,7 +91,7 @@ async fn run_locked(
             is_interrupted = held.holder.lost.is_none() && killer == Some(Signal::INT.as_raw());
             Some(held.time_limit.exit_code(reporter).unwrap_or(shell_code(status)))
         }
-        Some(Err(error)) => Some(report_failed_start(&args.command, error, &capture, reporter)),
+        Some(Err(error)) => Some(report_failed_start(args, error, &capture, reporter)),
     };
     if let Err(error) = capture.end().await {
         report_lost_output(error, reporter);
@@ -171,19 +171,18 @@ fn report_lost_output(error: io::Error, reporter: Reporter) {
 }
 
 /// Says why the command has not started, and returns the same exit code as a shell.
-fn report_failed_start(
-    command: &[OsString],
-    error: io::Error,
-    capture: &Capture,
-    reporter: Reporter,
-) -> u8 {
+fn report_failed_start(args: &Lock, error: io::Error, capture: &Capture, reporter: Reporter) -> u8 {
+    let command = &args.command;
     let program = Path::new(&command[0]);
     let is_missing = error.kind() == io::ErrorKind::NotFound;
 
     // The system reports a missing interpreter like a missing program.
     let lacks_interpreter = is_missing && is_found(program);
-    let remedy =
-        if lacks_interpreter { Some(CHECK_INTERPRETER.into()) } else { shell_hint(command) };
+    let remedy = match args.job.cron_home.as_deref().map(Path::new) {
+        Some(home) if !home.is_dir() => Some(format!("check HOME, which is {}", home.display())),
+        _ if lacks_interpreter => Some(CHECK_INTERPRETER.into()),
+        _ => shell_hint(command),
+    };
     let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
 
     let text = format!("cannot run {}: {}{remedy}", program.display(), error_text(&error.into()));
@@ -281,8 +280,14 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
     let grants = grants_with(held.holder.grant(args.name.to_string()));
     let same_agent = SameAgent::new(&args.target, &held.holder.call.agent);
     let run = |words: &[OsString]| {
-        Command::new(&words[0])
+        let mut command = Command::new(&words[0]);
+        if let Some(home) = &args.job.cron_home {
+            command.current_dir(home);
+        }
+
+        command
             .envs(same_agent.variables())
+            .envs(args.job.cron_variables.iter().filter_map(|pair| pair.split_once('=')))
             .args(&words[1..])
             .stdin(stdin.try_clone()?)
             .stdout(stdout.try_clone()?)

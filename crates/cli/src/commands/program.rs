@@ -16,12 +16,18 @@ pub(super) fn is_program(program: &Path) -> bool {
 
 /// Whether an executable file is where the system looks for this path or name.
 pub(super) fn is_found(program: &Path) -> bool {
+    is_found_in(program, None)
+}
+
+/// Like [`is_found`], for a command that may get another `PATH` than this process has.
+pub(super) fn is_found_in(program: &Path, dirs: Option<&str>) -> bool {
     let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
     if !is_name(program) {
         return is_executable(program);
     }
 
-    let dirs = env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
+    let dirs = dirs.map(OsString::from).or_else(|| env::var_os("PATH"));
+    let dirs = dirs.unwrap_or_else(|| DEFAULT_PATH.into());
     env::split_paths(&dirs).any(|dir| is_executable(&dir.join(program)))
 }
 

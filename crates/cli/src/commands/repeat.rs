@@ -5,6 +5,7 @@ use super::{
     job_call::{dropped, job_name, recorded_zone},
     program::{is_program, shell_hint},
     reporter::Reporter,
+    times::Times,
 };
 use crate::{
     args::client::Lock,
@@ -16,17 +17,13 @@ use crate::{
 use anyhow::Context as _;
 use futures_util::{FutureExt as _, StreamExt as _, stream::BoxStream};
 use roundelay::{
-    LockName, Name,
     calendar::{Calendar, Zone},
     host::clock::wall_ms,
-    jobs::HISTORY_MAX,
 };
 use rustix::process::Signal;
-use std::{ffi::OsString, iter, ops::Range, path::Path, process::ExitCode, time::Duration};
+use std::{ffi::OsString, path::Path, process::ExitCode};
 use tokio::time::sleep;
 
-/// The longest sleep. The clock may be set, or the machine suspended, meanwhile.
-const POLL: Duration = Duration::from_secs(1);
 /// The exit code for invalid usage.
 const USAGE: u8 = 2;
 const NO_TIME: &str = "the schedule has no further time";
@@ -34,7 +31,7 @@ const NO_TIME: &str = "the schedule has no further time";
 pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCode> {
     let (own_zone, origin) = args.job.zone()?;
     let schedule = args.job.schedule.as_deref().unwrap_or_default();
-    let mut calendar = Calendar::new(schedule, own_zone.clone())?;
+    let mut times = Times::new(Calendar::new(schedule, own_zone.clone())?, wall_ms());
     let follows_job = origin.yields_to_job();
 
     let stop_signals = FORWARDED_SIGNALS.into_iter().filter(|it| !USER_SIGNALS.contains(it));
@@ -55,11 +52,10 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
 
     let reporter = Reporter { format: args.format, is_terminal: false };
     if follows_job {
-        unless_stopped(&mut stops, follow_zone(&mut calendar, &args)).await;
+        unless_stopped(&mut stops, follow_zone(&mut times, &args)).await;
     }
-    let mut called_ms = wall_ms();
-    let mut served_ms = called_ms;
-    reporter.announce(&repeating(&calendar, called_ms, &args)?);
+    times.restart(wall_ms());
+    reporter.announce(&repeating(&times, &args)?);
     check_program(&args, reporter);
 
     let mut ended = front::call(&args, &first_line).await?;
@@ -72,17 +68,16 @@ pub(super) async fn run(args: Lock, line: &[OsString]) -> anyhow::Result<ExitCod
         if stops.next().now_or_never().flatten().is_some() {
             return Ok(ended.code.into());
         }
-        if follows_job && unless_stopped(&mut stops, follow_zone(&mut calendar, &args)).await {
-            reporter.announce(&repeating(&calendar, called_ms, &args)?);
+        if follows_job && unless_stopped(&mut stops, follow_zone(&mut times, &args)).await {
+            reporter.announce(&repeating(&times, &args)?);
         }
 
-        called_ms = unless_stopped(&mut stops, next_time(&mut calendar, called_ms)).await?;
-        for time_ms in passed(&calendar, served_ms..called_ms) {
-            reporter.announce(&dropped(time_ms, calendar.zone().name().as_str(), &args));
+        let now_ms = unless_stopped(&mut stops, next_time(&mut times)).await?;
+        for time_ms in times.call(now_ms) {
+            reporter.announce(&dropped(time_ms, times.zone().name().as_str(), &args));
         }
-        served_ms = time_of_call(&calendar, called_ms);
 
-        match front::call(&args, &line_in(calendar.zone())).await {
+        match front::call(&args, &line_in(times.zone())).await {
             Ok(called) => ended = called,
             // The machine may have room for a process again at the next time.
             Err(error) => reporter.error(&error_text(&error)),
@@ -102,20 +97,16 @@ async fn unless_stopped<T>(
 }
 
 /// Moves the schedule to the time zone that the job has. Returns whether that is another one.
-async fn follow_zone(calendar: &mut Calendar, args: &Lock) -> bool {
-    let zone = recorded_zone(args).await.filter(|zone| zone.name() != calendar.zone().name());
-    let Some(moved) = zone.and_then(|zone| args.job.calendar(zone)) else { return false };
-
-    *calendar = moved;
-    true
+async fn follow_zone(times: &mut Times, args: &Lock) -> bool {
+    recorded_zone(args).await.is_some_and(|zone| times.follow(zone.name().as_str()))
 }
 
-fn repeating(calendar: &Calendar, called_ms: u64, args: &Lock) -> anyhow::Result<LockReport> {
+fn repeating(times: &Times, args: &Lock) -> anyhow::Result<LockReport> {
     Ok(LockReport::Repeating {
         lock: args.name.to_string(),
         job: job_name(args),
-        next_ms: calendar.next_after(called_ms).context(NO_TIME)?,
-        timezone: calendar.zone().name().to_string(),
+        next_ms: times.next_ms().context(NO_TIME)?,
+        timezone: times.zone().name().to_string(),
     })
 }
 
@@ -130,56 +121,18 @@ fn check_program(args: &Lock, reporter: Reporter) {
     }
 }
 
-/// Returns the first times that have passed between two calls, during a long run or while the machine was suspended.
-fn passed(calendar: &Calendar, calls: Range<u64>) -> impl Iterator<Item = u64> {
-    let own_ms = time_of_call(calendar, calls.end);
-    let times = iter::successors(calendar.next_after(calls.start), |it| calendar.next_after(*it));
-    times.take_while(move |time_ms| *time_ms < own_ms).take(HISTORY_MAX)
-}
-
-/// Returns the time that a call belongs to. Shortly before a time, it leaves out the latest one.
-fn time_of_call(calendar: &Calendar, called_ms: u64) -> u64 {
-    let machine = Name::new("caller").expect("a short name");
-    let call = calendar.request(LockName::default_lock(), machine, called_ms, false);
-    call.and_then(|call| call.scheduled_ms()).unwrap_or(called_ms)
-}
-
 /// Waits for the first time of the schedule after a call, and returns the time on the clock.
-async fn next_time(calendar: &mut Calendar, mut called_ms: u64) -> anyhow::Result<u64> {
+async fn next_time(times: &mut Times) -> anyhow::Result<u64> {
     loop {
         // With `--close`, this process adopts the processes that a command leaves behind.
         os::reap_children();
+        times.reread_zone();
 
-        // An update of the system may have changed the rules of the zone, and each call reads the new ones.
-        if let Ok(current) = Calendar::of(calendar.schedule()) {
-            *calendar = current;
-        }
-
-        // The clock may have been set back.
         let now_ms = wall_ms();
-        called_ms = called_ms.min(now_ms);
-
-        let next_ms = calendar.next_after(called_ms).context(NO_TIME)?;
-        match next_ms.saturating_sub(now_ms) {
-            0 => return Ok(now_ms),
-            left_ms => sleep(POLL.min(Duration::from_millis(left_ms))).await,
+        let pause = times.pause(now_ms).context(NO_TIME)?;
+        if pause.is_zero() {
+            return Ok(now_ms);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_time_without_a_call_is_named() {
-        const MINUTE: u64 = 60_000;
-        const START: u64 = 1_798_761_600_000;
-        let hourly = Calendar::new("@hourly", Zone::utc()).unwrap();
-
-        for (minute, expected) in [(60, &[][..]), (110, &[]), (118, &[60]), (190, &[60, 120])] {
-            let times = passed(&hourly, START..START + minute * MINUTE);
-            assert_eq!(times.map(|it| (it - START) / MINUTE).collect::<Vec<_>>(), expected);
-        }
+        sleep(pause).await;
     }
 }

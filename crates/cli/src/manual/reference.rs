@@ -153,6 +153,7 @@ fn section(command: &Command, shared: &[Row]) -> Vec<String> {
 fn pages(name: &str) -> Option<&'static str> {
     Some(match name.strip_prefix("roundelay ")? {
         "lock" => "[Locks](locks.md), [their rules](lock-rules.md) and [Jobs](jobs.md)",
+        "cron" => "[Jobs](jobs.md) and [Crontabs](crontab.md)",
         "unlock" => "[Locks](locks.md#detached-locks) and [their rules](lock-rules.md#exit-codes)",
         "publish" | "subscribe" | "send" | "deliveries" => {
             "[Messages](messages.md) and [their rules](message-rules.md)"

@@ -31,7 +31,8 @@ pub(super) fn choose(is_json: bool) {
     IS_JSON.store(is_json, Ordering::Relaxed);
 }
 
-pub(super) fn is_json() -> bool {
+/// Whether each line on stderr has to be a JSON object.
+pub fn is_json() -> bool {
     IS_JSON.load(Ordering::Relaxed)
 }
 

@@ -68,10 +68,23 @@ pub(super) fn parse(expression: &str) -> Result<(Note, Cron), String> {
     }
 }
 
+/// Whether the author of an expression has a use for a field of seconds.
+#[derive(Clone, Copy)]
+pub(super) enum Seconds {
+    Unlikely,
+    Possible,
+    Meant,
+}
+
 /// Says how a valid expression differs from what it seems to mean.
-pub(super) fn pitfall(expression: &str, repeats: bool) -> Option<String> {
+pub(super) fn pitfall(expression: &str, seconds: Seconds) -> Option<String> {
     let fields: Vec<&str> = expression.split(' ').collect();
     let is_number = |field: &str| field.parse::<u32>().is_ok();
+    let is_doubtful = |second: &str| match seconds {
+        Seconds::Unlikely => true,
+        Seconds::Possible => is_number(second),
+        Seconds::Meant => false,
+    };
 
     for (field, (unit, whole, harmless)) in fields.iter().rev().zip(CYCLES.into_iter().rev()) {
         let step = field.split_once('/').and_then(|(_, step)| step.parse::<u32>().ok());
@@ -83,9 +96,7 @@ pub(super) fn pitfall(expression: &str, repeats: bool) -> Option<String> {
     }
 
     match fields[..] {
-        [second, _, _, _, _, _]
-            if (!repeats || is_number(second)) && to_cron(&fields[..5]).is_some() =>
-        {
+        [second, _, _, _, _, _] if is_doubtful(second) && to_cron(&fields[..5]).is_some() => {
             Some("has six fields, so the first one is the second; a crontab line has five".into())
         }
         ["*", hour, _, _, _] if is_number(hour) || hour.starts_with("*/") && hour != "*/1" => {

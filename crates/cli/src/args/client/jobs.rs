@@ -14,7 +14,7 @@ use roundelay_program::{
     Usage,
     args::{duration, number, period},
 };
-use std::{num::NonZeroU32, time::Duration};
+use std::{ffi::OsString, num::NonZeroU32, time::Duration};
 
 #[derive(Args)]
 #[command(group = job_kinds())]
@@ -82,6 +82,14 @@ pub(crate) struct JobFlags {
     /// --repeat passes its zone to each call, in place of that of the machine. The zone may have rules instead of a name.
     #[arg(long, hide = true, value_name = "ZONE", value_parser = Zone::new, requires = "repeat")]
     default_timezone: Option<Zone>,
+
+    /// Marks a call of `cron`, and names the directory in which its command starts.
+    #[arg(long, hide = true, requires = "repeat")]
+    pub(crate) cron_home: Option<OsString>,
+
+    /// A variable of the crontab, as NAME=VALUE. Only the command gets it.
+    #[arg(long = "cron-variable", hide = true, requires = "repeat")]
+    pub(crate) cron_variables: Vec<String>,
 }
 
 impl JobFlags {

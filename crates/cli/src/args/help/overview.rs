@@ -7,16 +7,19 @@ use std::fmt::Write as _;
 type Group = (&'static str, &'static [&'static str]);
 
 pub(crate) const EVERYDAY: [Group; 5] = [
-    ("Locks and jobs", &["lock", "unlock", "locks", "jobs"]),
+    ("Locks and jobs", &["lock", "unlock", "locks", "cron", "jobs"]),
     ("Publish and values", &["publish", "subscribe", "set", "get"]),
     ("Ordered messages", &["send", "deliveries", "chat"]),
-    ("Run a group", &["agent", "key", "status", "members", "doctor", "top", "leave"]),
+    ("Run a group", &["agent", "key", "status", "members", "doctor", "top"]),
     ("Classic programs", &["tokenring", "gossip", "multicast", "demo"]),
 ];
 
 /// `-h` leaves these out.
 pub(crate) const RARE: [Group; 2] = [
-    ("Create, change or repair a group", &["init", "resize", "forget", "join", "force", "holds"]),
+    (
+        "Create, change or repair a group",
+        &["init", "leave", "resize", "forget", "join", "force", "holds"],
+    ),
     ("Other", &["config", "completions", "man", "sim", "trace", "bench", "maelstrom"]),
 ];
 

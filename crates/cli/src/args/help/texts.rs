@@ -39,7 +39,7 @@ Shared locks: a caller without --shared waits for the readers that hold the lock
 Permits: $ROUNDELAY_SLOT is the number of the permit, starting at 0. Compare a fencing token only with those of the same \
 permit.
 
-Jobs: start the same line with --schedule and --repeat on every machine. One machine runs COMMAND, and the others skip it. \
+Jobs: `roundelay cron` runs a whole crontab. For a single job, start the same line with --schedule and --repeat on every machine. One machine runs COMMAND, and the others skip it. \
 If it fails, the next one runs it, after --retry-delay. Give each job under one lock its own --job. Put > and && inside sh -c '…', or they also take effect where the job is skipped. In a \
 crontab, use --timeout 24h instead of --repeat, and the full path of roundelay.
 

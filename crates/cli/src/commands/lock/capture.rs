@@ -3,17 +3,16 @@
 //! The command writes to pipes. A slow reader slows it down as it would without them, but never delays the lock, because
 //! other threads do the writing.
 
-use crate::commands::front::Streams;
+use crate::{commands::front::Streams, os::write_all};
 use futures_util::future::join_all;
 use roundelay::jobs::{OUTPUT_BYTES_MAX, Output};
-use roundelay_program::output::blocking;
 use rustix::{fs::fstat, io::ioctl_fionbio};
 use std::{
     cell::RefCell,
     convert::Infallible,
     fs::File,
     future::pending,
-    io::{self, Read as _, Write as _},
+    io::{self, Read as _},
     mem,
     os::fd::OwnedFd,
     process::{Command, Stdio},
@@ -205,18 +204,6 @@ impl Relay {
     }
 }
 
-fn write_all(mut target: &File, mut bytes: &[u8]) -> io::Result<()> {
-    while !bytes.is_empty() {
-        match blocking(|| target.write(bytes)) {
-            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-            Ok(count) => bytes = &bytes[count..],
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
 fn is_same_file(one: &OwnedFd, other: &OwnedFd) -> io::Result<bool> {
     let one = fstat(one)?;
     let other = fstat(other)?;
@@ -226,7 +213,7 @@ fn is_same_file(one: &OwnedFd, other: &OwnedFd) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::PipeReader;
+    use std::io::{PipeReader, Write as _};
 
     /// Captures a command whose stdout and stderr are one pipe. Also returns the reader of that pipe.
     fn captured() -> (Capture, [File; 3], PipeReader) {

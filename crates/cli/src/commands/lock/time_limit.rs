@@ -6,7 +6,7 @@ use roundelay_program::output::exactly;
 use std::time::Duration;
 
 /// The time between SIGTERM and SIGKILL without `--grace`.
-const GRACE: Duration = Duration::from_secs(5);
+pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// The same as that of timeout(1).
 const EXIT_CODE: u8 = 124;
 

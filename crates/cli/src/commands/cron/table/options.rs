@@ -6,7 +6,8 @@ use clap::{
 };
 use roundelay::LockName;
 use roundelay_client::api::lock_name;
-use std::collections::BTreeMap;
+use roundelay_program::args::time;
+use std::{collections::BTreeMap, time::Duration};
 
 /// The first word of the comment. No sentence begins like this.
 pub(super) const MARKER: &str = "@roundelay";
@@ -16,10 +17,12 @@ const TYPOS_MAX: usize = 2;
 /// The option for the first argument of `lock`.
 const LOCK: &str = "lock";
 /// The flags of `lock` that a single line can have.
-const FLAGS: [&str; 10] = [
+const FLAGS: [&str; 12] = [
     "job",
     "timezone",
     "attempts",
+    "retry-delay",
+    "keep-output",
     "max-delay",
     "time-limit",
     "timeout",
@@ -85,6 +88,7 @@ impl Parser {
             if options.0.contains_key(&flag) {
                 return Err(format!("the command already has --{flag}; remove one of the two"));
             }
+            check(&flag, value.as_deref().unwrap_or_default())?;
             options.0.insert(flag, value);
         }
         Ok(())
@@ -129,6 +133,19 @@ pub(super) fn check_absent(command: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Refuses the values that only a call of the job would refuse.
+fn check(flag: &str, value: &str) -> Result<(), String> {
+    match flag {
+        "timeout" if time(value) == Ok(Duration::ZERO) => Err(
+            "--timeout cannot be 0: a job waits, so that it can take over if the run before it fails".into(),
+        ),
+        "job" | LOCK if value.starts_with('-') => {
+            Err(format!("the name {value:?} looks like an option; begin it with another character"))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn explain(error: &clap::Error) -> String {
     let text = error.to_string();
     let cause = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
@@ -148,7 +165,7 @@ mod tests {
     #[test]
     fn lock_accepts_all_options() {
         let comment = "@roundelay --job a --timezone UTC --attempts 2 --max-delay 1h --time-limit 2h \
-                       --timeout 3h --grace 5s --ttl 1m --note 'a b' --close";
+                       --timeout 3h --grace 5s --ttl 1m --note 'a b' --close --retry-delay 1m --keep-output";
         let mut options = Options::default();
         Parser::new().add(comment, &mut options).unwrap();
         let words = options.into_words();
@@ -169,6 +186,8 @@ mod tests {
             ("--max-delay never", "use a time from 1s to 366d"),
             ("--timezone Mars", "is not a time zone"),
             ("--lock ''", "a lock name must have"),
+            ("--timeout 0s", "cannot be 0"),
+            ("--lock=-x", "looks like an option"),
             ("--job", "a value is required"),
             ("--job a --job b", "multiple times"),
         ] {

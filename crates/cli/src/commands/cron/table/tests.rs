@@ -274,11 +274,16 @@ fn default_name_depends_on_its_line_alone() {
         "0  2\t* * *  backup   a",
         "0 2 * * * backup a\n0 3 * * * backup a\n0 2 * * * backup b",
         "0 3 * * * backup a\n# a comment\n0 2 * * * backup a",
-        "PATH=/bin\nCRON_TZ=UTC\n# @roundelay --lock disk\n0 2 * * * backup a",
+        "PATH=/bin\nCRON_TZ=UTC\n# @roundelay --close\n0 2 * * * backup a",
     ] {
         assert!(jobs(text).iter().any(|job| job.name == name), "{text}");
     }
-    for text in ["0 3 * * * backup a", "0 2 * * * backup b", "0 2 * * * backup a%input"] {
+    for text in [
+        "0 3 * * * backup a",
+        "0 2 * * * backup b",
+        "0 2 * * * backup a%input",
+        "# @roundelay --lock disk\n0 2 * * * backup a",
+    ] {
         assert_ne!(job(text).name, name, "{text}");
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The name depends on the text of its own line alone. So the checksum has to cover the schedule, because a command can
 //! have two of them. It covers no variable, so that a new `PATH` or password leaves each job its history and its pause.
+//! It covers a `--lock`, because a job cannot change its lock.
 //!
 //! All machines see the name. Its readable part is a program or a script, and never one of their arguments.
 //!
@@ -29,14 +30,15 @@ const HARMLESS_OPTIONS: [&str; 8] = ["-c", "-f", "-l", "-lc", "-m", "-n", "-q", 
 /// Limits the recursion into commands such as `sh -c "sh -c …"`.
 const SHELLS_MAX: usize = 2;
 
-/// Returns the name for a schedule and the rest of its line.
-pub(super) fn derive(schedule: &str, rest: &str) -> LockName {
+/// Returns the name for a schedule, the rest of its line, and its `--lock`.
+pub(super) fn derive(schedule: &str, rest: &str, lock: Option<&LockName>) -> LockName {
     let (command, _) = command::split(rest);
     let program = main_program(&command, SHELLS_MAX).unwrap_or_else(|| UNKNOWN_PROGRAM.into());
 
     // Blanks that align the lines of a file do not count.
     let words: Vec<&str> = rest.split_ascii_whitespace().collect();
-    let checksum = hash64(format!("{schedule}\n{}", words.join(" ")).as_bytes()) >> 32;
+    let lock = lock.map(|lock| format!("\n{lock}")).unwrap_or_default();
+    let checksum = hash64(format!("{schedule}\n{}{lock}", words.join(" ")).as_bytes()) >> 32;
 
     LockName::new(&format!("{program}-{checksum:08x}")).expect("a short and printable name")
 }
@@ -109,13 +111,16 @@ mod tests {
     use super::*;
 
     fn program(command: &str) -> String {
-        derive("@daily", command).as_str().rsplit_once('-').unwrap().0.into()
+        derive("@daily", command, None).as_str().rsplit_once('-').unwrap().0.into()
     }
 
     #[test]
     fn names_never_change() {
-        assert_eq!(derive("0 2 * * *", "/opt/backup.sh --full").as_str(), "backup.sh-1ee4a7b3");
-        assert_eq!(derive("@daily", "mail ann%hello").as_str(), "mail-6eaad883");
+        assert_eq!(
+            derive("0 2 * * *", "/opt/backup.sh --full", None).as_str(),
+            "backup.sh-1ee4a7b3"
+        );
+        assert_eq!(derive("@daily", "mail ann%hello", None).as_str(), "mail-6eaad883");
     }
 
     #[test]

@@ -1,10 +1,8 @@
 //! The users and programs of a machine, which tell a user column from a command.
 
+use crate::commands::program::is_found_in;
 use nix::unistd::User;
-use std::{env, ffi::OsString};
-
-/// Cron searches these directories if `PATH` is not set.
-const DEFAULT_PATH: &str = "/usr/bin:/bin";
+use std::path::Path;
 
 pub(super) trait Machine {
     fn has_user(&self, name: &str) -> bool;
@@ -21,8 +19,7 @@ impl Machine for ThisMachine {
     }
 
     fn has_program(&self, name: &str, path: Option<&str>) -> bool {
-        let path = path.map(OsString::from).or_else(|| env::var_os("PATH"));
-        which::which_in(name, Some(path.unwrap_or_else(|| DEFAULT_PATH.into())), "/").is_ok()
+        is_found_in(Path::new(name), path)
     }
 }
 

@@ -20,6 +20,8 @@ mod schedule;
 mod tests;
 mod variables;
 
+pub(super) use variables::Variables;
+
 use line::Line;
 use machine::{Machine, ThisMachine};
 use options::{MARKER, Options};
@@ -31,7 +33,6 @@ use std::{
     io, mem,
     path::{self, Path},
 };
-use variables::Variables;
 
 /// A crontab without errors.
 #[derive(Debug, Default)]
@@ -100,11 +101,11 @@ impl Remark {
         }
     }
 
-    fn at(line: usize, text: impl Into<String>) -> Self {
+    pub(crate) fn at(line: usize, text: impl Into<String>) -> Self {
         Self { line: Some(line), text: text.into() }
     }
 
-    fn of_file(text: impl Into<String>) -> Self {
+    pub(crate) fn of_file(text: impl Into<String>) -> Self {
         Self { line: None, text: text.into() }
     }
 }
@@ -176,7 +177,9 @@ impl<'a> Reader<'a> {
         let (command, input) = command::split(rest);
         let notice = command::check(&command, &input, self.variables.get("PATH"), self.machine)?;
 
-        let name = options.take_name("job").unwrap_or_else(|| name::derive(&schedule, rest));
+        let lock = options.take_name("lock");
+        let name = options.take_name("job");
+        let name = name.unwrap_or_else(|| name::derive(&schedule, rest, lock.as_ref()));
         let first = *self.lines_by_name.entry(name.clone()).or_insert(number);
         if first != number {
             return Err(format!(
@@ -185,7 +188,7 @@ impl<'a> Reader<'a> {
             ));
         }
 
-        let lock = options.take_name("lock").unwrap_or_else(|| name.clone());
+        let lock = lock.unwrap_or_else(|| name.clone());
         let timezone = options.take("timezone").or_else(|| self.variables.timezone());
         let options = options.into_words();
         let variables = self.variables.clone();
