@@ -23,7 +23,7 @@ SERVERS = r"roundelay (agent|tokenring|gossip|multicast)\b"
 READY = r'listens on|"event":"ready"'
 #: These wait for input, or compute for long. They must not fail in their first moments.
 LONG = (
-    r"--watch|tail -f|deliveries(?! --once)|"
+    r"--watch|tail -f|deliveries(?! --once)|cron(?! --check) |"
     r"roundelay (subscribe|demo|bench|sim (sweep|gossip|fleet|play|run))"
 )
 MOMENT = 0.3
@@ -56,7 +56,7 @@ BEFORE_EXAMPLE = {
 }
 #: The answers to the questions of a program without flags.
 ANSWERS = {"tokenring": "p1\np2\n", "gossip": "p1\n1\np2\n", "multicast": "p1\nn\n"}
-FILES = "nginx.conf new.toml site.tar access.log events.log"
+FILES = "crontab nginx.conf new.toml site.tar access.log events.log"
 SCRIPTS = "backup.sh db.sh search.sh train.sh deploy.sh apply.sh update-proxy.sh bin/xdg-open bin/uptime"
 
 

@@ -16,7 +16,7 @@ from transcripts import BLOCK, blocks, help_examples, help_text, hidden_lines, i
 
 WITH_TRANSCRIPTS = ["README", "classic", "locks", "standby", "jobs", "messages", "values"]
 GUIDES = [*WITH_TRANSCRIPTS, "kubernetes", "install", "concepts", "python", "rust", "library", "clients"]
-OPERATIONS = ["group", "monitoring", "troubleshooting", "scripts", "message-rules", "group-rules"]
+OPERATIONS = ["group", "monitoring", "troubleshooting", "scripts", "crontab", "message-rules", "group-rules"]
 
 #: Terms of the internals, each with the pages that need it for a released interface or an exact rule.
 INTERNAL_TERMS = {

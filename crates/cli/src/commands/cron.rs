@@ -121,7 +121,7 @@ impl Service<'_> {
         let mut offers = Offers::new(self.args, self.stderr.clone())?;
         let mut pause = Duration::ZERO;
         let mut is_accepted = false;
-        let mut last_error = None;
+        let mut last_error = None::<String>;
 
         loop {
             // A change of the file cancels this offer, so its results always belong to the current lines.

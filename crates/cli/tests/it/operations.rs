@@ -7,6 +7,7 @@ mod background;
 mod bootstrap;
 mod certificates;
 mod counting;
+mod cron;
 mod crowd;
 mod current;
 mod defaults;

@@ -3,10 +3,13 @@
 //! It gets its arguments over a link, so that no process list shows the variables of the crontab. If `cron` is killed, the
 //! link closes, and this process exits. The keeper then ends the command before the lock is released.
 
-use crate::commands::{
-    front::{self, Arguments},
-    lock::time_limit::GRACE,
-    reporter::Reporter,
+use crate::{
+    commands::{
+        front::{self, Arguments},
+        lock::time_limit::GRACE,
+        reporter::Reporter,
+    },
+    os,
 };
 use roundelay_program::log;
 use rustix::process::{Signal, getpid, kill_process, setsid};
@@ -32,7 +35,7 @@ pub(crate) fn is_caller() -> bool {
 pub(crate) async fn run_caller() -> anyhow::Result<ExitCode> {
     // Ctrl-C must not reach the command, and its `kill 0` must not reach `cron` or another job.
     setsid()?;
-    crate::os::set_process_name(NAME)?;
+    os::set_process_name(NAME)?;
     log::start(None, None)?;
 
     let Arguments { link, line, args, streams } = Arguments::receive()?;

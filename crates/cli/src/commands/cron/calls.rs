@@ -168,14 +168,14 @@ fn own_home() -> OsString {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{crontab::Crontab, lines::Lines},
-        *,
-    };
-    use crate::args::{
-        Command as Parsed,
-        client::{Client, Lock},
-        parser,
+    use super::*;
+    use crate::{
+        args::{
+            Command as Parsed,
+            client::{Client, Lock},
+            parser,
+        },
+        commands::cron::{crontab::Crontab, lines::Lines},
     };
     use roundelay_client::api::v1;
     use std::{fs, num::NonZeroU32, process, time::Duration};

@@ -192,7 +192,8 @@ impl Call<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::table::Variables, *};
+    use super::*;
+    use crate::commands::cron::table::Variables;
     use roundelay::calendar::Zone;
 
     const HOUR: u64 = 3_600_000;

@@ -342,7 +342,7 @@ fn systemd_unit_is_valid() {
     if !is_available("systemd-analyze", "systemd-analyze --version") {
         return;
     }
-    let units = ["roundelay.service", "nightly.service"];
+    let units = ["roundelay.service", "roundelay-cron.service", "nightly.service"];
     for name in units {
         // systemd checks that the program exists.
         dir.write(name, read(name).replace("/usr/bin/roundelay", PROGRAM));

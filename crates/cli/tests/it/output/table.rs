@@ -69,6 +69,7 @@ pub(super) fn shared() -> Group {
     let group = Group::joined(1, "");
     group.dir.write("big", "x".repeat(BIG - 3) + "end");
     group.dir.write("empty.toml", "");
+    group.dir.write("crontab", "@daily echo hello\n");
 
     for line in ["set big --file big", "publish news first", "send first"] {
         group.ok(0, line);
@@ -115,6 +116,7 @@ fn clients() -> Vec<Row> {
         row("lock held --output json --renew", "renewed").after(holding),
         row("unlock $ID --break", "\n"),
         row("locks", "\n"),
+        row("cron --check crontab", "echo hello"),
         row("jobs", "nightly"),
         row("jobs paused --pause", "is paused"),
         row("get big", "xend"),
