@@ -603,7 +603,7 @@ impl AgentTarget {
         self.to_target().reach(Patience::Brief).await
     }
 
-    /// Returns the flags with which another command uses the same agent.
+    /// Returns the flags that make another command use the same agent.
     pub(crate) fn flags(&self) -> Vec<OsString> {
         let Keys { group_key, ca, cert, cert_key } = &self.keys;
         let keys = [("group-key", group_key), ("ca", ca), ("cert", cert), ("cert-key", cert_key)];

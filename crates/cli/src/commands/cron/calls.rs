@@ -123,7 +123,7 @@ fn relay(sink: &Sink, job: &LockName) -> io::Result<OwnedFd> {
     Ok(writer.into())
 }
 
-/// Returns the line with which `lock --repeat` would make this call.
+/// Returns the line that `lock --repeat` would use for this call.
 fn command_line(call: &Call<'_>, args: &Cron) -> Vec<OsString> {
     let job = call.job;
     let mut flags = job.options.clone();
