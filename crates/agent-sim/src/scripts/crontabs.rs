@@ -89,3 +89,27 @@ fn outage_keeps_the_alert_and_only_an_edit_ends_it() {
         assert_eq!(fleet.offer(0, &["report"]), [false], "a line that returns has missed nothing");
     });
 }
+
+#[test]
+fn job_that_has_moved_outlasts_its_machine() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.offer(0, &["report"]);
+        fleet.offer(0, &[]);
+
+        // The group does not list this machine, as if it had died long ago.
+        let job = v1::Job { schedule: "@daily".into(), timezone: "UTC".into(), ..<_>::default() };
+        let request = v1::OfferJobsRequest {
+            crontab: "/etc/jobs".into(),
+            jobs: vec![v1::OfferedJob { lock: "report".into(), job: Some(job) }],
+            machine: "dead".into(),
+        };
+        fleet.run(0, async move {
+            let patience = Patience::within(Some(secs(60)));
+            let mut link = Link::open(local_agent(), patience, |_| {}).await.unwrap();
+            link.agent.calls.offer_jobs(request).await.unwrap();
+        });
+
+        fleet.offer(0, &[]);
+        assert_eq!(fleet.job_names(0), ["report"]);
+    });
+}

@@ -84,7 +84,7 @@ impl Crontab<'_> {
     async fn record(&self, lines: &[Line]) -> Result<Vec<v1::OfferResult>, JobError> {
         let names: BTreeSet<LockName> = lines.iter().map(|line| line.name.clone()).collect();
         let mut others = self.node.job_histories().await;
-        others.retain(|job| !names.contains(&job.name));
+        others.retain(|job| !names.contains(&job.name) && self.has_offered(job));
         for batch in others.chunks(BATCH) {
             try_join_all(batch.iter().map(|job| self.update(job, false))).await?;
         }
@@ -94,6 +94,13 @@ impl Crontab<'_> {
             results.extend(try_join_all(batch.iter().map(|line| self.offer(line))).await?);
         }
         Ok(results)
+    }
+
+    /// Returns whether the offer of this crontab is in force. Once that has ended, the job belongs to other machines,
+    /// and has to become overdue if they die.
+    fn has_offered(&self, job: &Job) -> bool {
+        let Offer { machine, crontab, .. } = &self.own;
+        job.active_offers().any(|offer| offer.machine == *machine && offer.crontab == *crontab)
     }
 
     async fn offer(&self, line: &Line) -> Result<v1::OfferResult, JobError> {
