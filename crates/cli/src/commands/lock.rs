@@ -185,9 +185,10 @@ fn report_failed_start(args: &Lock, error: io::Error, capture: &Capture, reporte
     };
     let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
 
-    let text = format!("cannot run {}: {}{remedy}", program.display(), error_text(&error.into()));
-    reporter.error(&text);
-    capture.note(&text);
+    let cause = error_text(&error.into());
+    reporter.error(&format!("cannot run {}: {cause}{remedy}", program.display()));
+    // A command in one string has its arguments, and so its secrets, in the name of the program.
+    capture.note(&format!("cannot run the command: {cause}"));
     if is_missing { 127 } else { 126 }
 }
 

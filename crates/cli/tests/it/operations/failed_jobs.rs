@@ -24,10 +24,10 @@ fn output_leaves_its_machine_only_with_the_flag() {
     assert_eq!(listed["jobs"][0]["history"][1]["output"].as_str().unwrap().len(), 4096);
     assert!(group.json(0, "jobs")["jobs"][0]["last"]["output"].is_null());
 
-    group.run(0, &format!("{YEARLY} --keep-output -- ./missing.sh")).reports(127, "cannot run");
+    group.run(0, &format!("{YEARLY} --keep-output -- ./secret.sh")).reports(127, "cannot run");
     group.ok(0, &format!("{YEARLY} --keep-output -- echo secret"));
     let listed = group.ok(1, "jobs report");
-    assert!(listed.contains("| cannot run ./missing.sh") && !listed.contains("secret"), "{listed}");
+    assert!(listed.contains("| cannot run the command") && !listed.contains("secret"), "{listed}");
 }
 
 #[test]
