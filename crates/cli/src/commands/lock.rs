@@ -94,7 +94,9 @@ async fn run_locked(
         Some(Err(error)) => Some(report_failed_start(args, error, &capture, reporter)),
     };
     if let Err(error) = capture.end().await {
-        report_lost_output(error, reporter);
+        let text = describe_lost_output(error);
+        reporter.error(&text);
+        capture.note(&text);
         ended = ended.map(|code| code.max(1));
     }
     if let Some(code) = ended.filter(|_| args.job.is_job() && held.holder.lost.is_none()) {
@@ -161,13 +163,12 @@ async fn finish_output(capture: Capture, front: &mut Front, reporter: Reporter) 
     };
 
     if let Err(error) = closed {
-        report_lost_output(error, reporter);
+        reporter.error(&describe_lost_output(error));
     }
 }
 
-fn report_lost_output(error: io::Error, reporter: Reporter) {
-    let cause = error_text(&error.into());
-    reporter.error(&format!("cannot pass on the output of the command: {cause}"));
+fn describe_lost_output(error: io::Error) -> String {
+    format!("cannot pass on the output of the command: {}", error_text(&error.into()))
 }
 
 /// Says why the command has not started, and returns the same exit code as a shell.

@@ -82,7 +82,9 @@ impl Capture {
 
     /// Adds a line that only the group gets.
     pub(super) fn note(&self, line: &str) {
-        self.tail.push(format!("{line}\n").as_bytes());
+        let is_in_line = self.tail.0.borrow().last().is_some_and(|byte| *byte != b'\n');
+        let start = if is_in_line { "\n" } else { "" };
+        self.tail.push(format!("{start}{line}\n").as_bytes());
     }
 
     /// Reads what the command has left in the pipes. Fails if some of its output could not be written.
@@ -286,6 +288,8 @@ mod tests {
 
         File::from(stdout).write_all(b"lost").unwrap();
         let ended = capture.end().await;
+        capture.note("why");
+        assert_eq!(capture.text().unwrap(), "lost\nwhy\n");
         assert!(ended.and(capture.close().await).is_err());
     }
 }
