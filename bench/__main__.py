@@ -20,6 +20,7 @@ from .workloads import ROOT
 GROUPS = {
     "comparison": catalog.COMPARISON,
     "short": catalog.SHORT,
+    "messages": catalog.MESSAGES,
     "store": catalog.STORE,
     "fleet": catalog.FLEET,
 }

@@ -262,10 +262,6 @@ SHORT = {
         rounds=3,
         limit=600,
     ),
-    "replay-100mib": _replay("100 MiB", 1_000_000),
-    "replay-1gib": _replay("1 GiB", 10_000_000),
-    "history-100mib": _history("100 MiB", 1_000_000),
-    "history-1gib": _history("1 GiB", 10_000_000),
     "subscribers-100": _subscribers(100),
     "subscribers-1000": _subscribers(1000),
     "command": Benchmark(
@@ -282,15 +278,6 @@ SHORT = {
         [Row("ms", '`with roundelay.lock("x")` in a loop', "ms")],
         {"two empty calls": peers.empty_calls},
     ),
-    "publish-python": _publish_from("Python"),
-    "publish-rust": _publish_from("Rust"),
-    "publish-single": Benchmark(
-        workloads.publish_each,
-        [Row("command", "`roundelay publish t line`", "ms"), Row("python", "`publish` in Python", "ms")],
-    ),
-    "publish-single-rust": Benchmark(
-        workloads.publish_each_in_rust, [Row("ms", "`publish` in Rust", "ms")], {"NATS": nats.publish_each}
-    ),
     "values-large": _values(64),
     "values-small": _values(2048),
     "held": Benchmark(
@@ -301,6 +288,24 @@ SHORT = {
         ],
         rounds=1,
     ),
+}
+
+MESSAGES = {
+    "publish": COMPARISON["publish"],
+    "publish-python": _publish_from("Python"),
+    "publish-rust": _publish_from("Rust"),
+    "publish-single": Benchmark(
+        workloads.publish_each,
+        [Row("command", "`roundelay publish t line`", "ms"), Row("python", "`publish` in Python", "ms")],
+    ),
+    "publish-single-rust": Benchmark(
+        workloads.publish_each_in_rust, [Row("ms", "`publish` in Rust", "ms")], {"NATS": nats.publish_each}
+    ),
+    "send-durable": COMPARISON["send-durable"],
+    "replay-100mib": _replay("100 MiB", 1_000_000),
+    "replay-1gib": _replay("1 GiB", 10_000_000),
+    "history-100mib": _history("100 MiB", 1_000_000),
+    "history-1gib": _history("1 GiB", 10_000_000),
 }
 
 STORE = {
@@ -345,12 +350,13 @@ FLEET = {
     ),
 }
 
-ALL = COMPARISON | SHORT | STORE | FLEET
+ALL = COMPARISON | SHORT | MESSAGES | STORE | FLEET
 #: The title of the table in bench/README.md. The other tables are in the manual.
 WITHOUT_PEER = "results without a peer"
 TABLES = {
     "comparison": {name: it for name, it in COMPARISON.items() if it.peers},
     "other results": {name: it for name, it in (SHORT | FLEET).items() if it.peers},
-    "results for values": {name: it for name, it in STORE.items() if it.peers},
-    WITHOUT_PEER: {name: it for name, it in ALL.items() if not it.peers},
+    "results for messages": MESSAGES,
+    "results for values": STORE,
+    WITHOUT_PEER: {name: it for name, it in (COMPARISON | SHORT | FLEET).items() if not it.peers},
 }
