@@ -230,13 +230,13 @@ impl Service<'_> {
 
         // Each caller keeps its own time limit from now on.
         self.calls.order_all(Order::Terminate);
+        let _limits = self.calls.limit_readers();
         self.wait_for_calls(Duration::MAX).await;
     }
 
     /// Waits until all calls have ended, but only until the limit or a further signal.
     async fn wait_for_calls(&mut self, limit: Duration) {
         let Self { calls, stops, .. } = self;
-        let ended = async { while calls.next_end().await.is_some() {} };
         let repeated = async {
             sleep(REPEAT_DELAY).await;
             while stops.next().now_or_never().flatten().is_some() {}
@@ -244,7 +244,7 @@ impl Service<'_> {
         };
 
         tokio::select! {
-            () = ended => {}
+            () = calls.finish() => {}
             Some(_) = repeated => {}
             () = sleep(limit) => {}
         }

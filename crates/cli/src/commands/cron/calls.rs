@@ -36,7 +36,7 @@ const OPEN_FILES: u64 = 8 * JOBS_MAX as u64;
 
 pub(super) struct Calls<'a> {
     args: &'a Cron,
-    /// The links to the callers that have not exited, by job.
+    /// The links to the callers of the calls that have not ended, by job.
     links: BTreeMap<LockName, UnixStream>,
     exits: JoinSet<(LockName, io::Result<ExitStatus>)>,
     stdout: Sink,
@@ -68,8 +68,8 @@ impl<'a> Calls<'a> {
         input.write_all(call.job.input.as_bytes())?;
         input.rewind()?;
 
-        let stdout = relay(&self.stdout, &name)?;
-        let stderr = relay(&self.stderr, &name)?;
+        let (stdout, stdout_passed) = relay(&self.stdout, &name)?;
+        let (stderr, stderr_passed) = relay(&self.stderr, &name)?;
         let (link, caller_end) = UnixStream::pair()?;
         let mut caller = Command::new(own_program()?)
             .arg0(OsStr::from_bytes(caller::NAME.to_bytes()))
@@ -84,7 +84,12 @@ impl<'a> Calls<'a> {
         send_arguments(&link, &command_line(call, self.args), streams)?;
 
         self.links.insert(name.clone(), link);
-        self.exits.spawn(async move { (name, caller.wait().await) });
+        self.exits.spawn(async move {
+            let status = caller.wait().await;
+            // Otherwise each further call of the line would leave its pipes behind while a reader is stalled.
+            tokio::join!(stdout_passed, stderr_passed);
+            (name, status)
+        });
         Ok(())
     }
 
@@ -101,7 +106,19 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// Waits until a caller has exited, or returns None if there is none. This is cancel safe.
+    /// Waits until all calls have ended, and their output is written. This is cancel safe.
+    pub(super) async fn finish(&mut self) {
+        while self.next_end().await.is_some() {}
+        tokio::join!(self.stdout.flush(), self.stderr.flush());
+    }
+
+    /// Keeps a stalled reader from holding up [`Self::finish`], for as long as the result exists.
+    pub(super) fn limit_readers(&self) -> JoinSet<()> {
+        let limit = |sink: &Sink| sink.clone().drop_if_stalled(self.stderr.clone());
+        [&self.stdout, &self.stderr].into_iter().map(limit).collect()
+    }
+
+    /// Waits until a call has ended, or returns None if there is none. This is cancel safe.
     pub(super) async fn next_end(&mut self) -> Option<()> {
         let (name, status) = self.exits.join_next().await?.expect("the task only waits");
         self.links.remove(&name);
@@ -115,12 +132,21 @@ impl<'a> Calls<'a> {
 }
 
 /// Returns a pipe whose lines go to a sink for as long as any process can write to it.
-fn relay(sink: &Sink, job: &LockName) -> io::Result<OwnedFd> {
+///
+/// The future waits while the reader holds up those lines. It does not wait for a process that only keeps the pipe open.
+fn relay(sink: &Sink, job: &LockName) -> io::Result<(OwnedFd, impl Future<Output = ()> + use<>)> {
     let (reader, writer) = io::pipe()?;
     let reader = Receiver::from_owned_fd(reader.into())?;
+    let relayed = tokio::spawn(sink.clone().relay(format!("{job}: "), reader));
 
-    tokio::spawn(sink.clone().relay(format!("{job}: "), reader));
-    Ok(writer.into())
+    let sink = sink.clone();
+    let passed = async move {
+        tokio::select! {
+            _ = relayed => {}
+            () = sink.wait_for_room() => {}
+        }
+    };
+    Ok((OwnedFd::from(writer), passed))
 }
 
 /// Returns the line that `lock --repeat` would use for this call.
@@ -179,6 +205,7 @@ mod tests {
     };
     use roundelay_client::api::v1;
     use std::{fs, num::NonZeroU32, process, time::Duration};
+    use tokio::time::{sleep, timeout};
 
     /// Returns the arguments of the first call of each line.
     fn first_calls(text: &str, flags: &str) -> Vec<Lock> {
@@ -201,6 +228,22 @@ mod tests {
             _ => panic!("this is another command"),
         };
         lines.take_due(0, |_| false).0.iter().map(parse).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_reader_holds_up_only_a_call_that_has_printed() {
+        let (_reader, writer) = io::pipe().unwrap();
+        let (sink, _) = Sink::start(writer.as_fd(), false).unwrap();
+        tokio::spawn(sink.clone().relay("a: ".into(), tokio::io::repeat(b'x')));
+        sleep(Duration::from_secs(1)).await;
+
+        let (loud, passed) = relay(&sink, &LockName::default_lock()).unwrap();
+        fs::File::from(loud).write_all(b"line\n").unwrap();
+        assert!(timeout(Duration::from_hours(1), passed).await.is_err());
+
+        let (silent, passed) = relay(&sink, &LockName::default_lock()).unwrap();
+        drop(silent);
+        passed.await;
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Passes the output of all jobs on to one stream, in whole lines.
 //!
-//! A thread writes, so no reader delays a call or a stop. A slow reader slows down the jobs that print. If it takes nothing
-//! at all, their output is dropped, because a job that hangs would keep its lock from all machines.
+//! A thread writes, so no reader delays a timer or a lease. As with a plain pipe, a job that prints waits for a slow reader.
+//! Its output is dropped only at the end of a stop.
 
 use crate::os;
 use roundelay_program::{
@@ -12,19 +12,17 @@ use std::{
     fs::File,
     io,
     os::fd::BorrowedFd,
-    pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicUsize, Ordering::Relaxed},
     },
     thread,
     time::Duration,
 };
 use tokio::{
-    io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
-    net::unix::pipe::Receiver,
+    io::{AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader},
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
-    time::timeout,
+    time::{sleep, timeout},
 };
 
 /// A longer line is passed on in parts.
@@ -35,8 +33,10 @@ const ROOM_BYTES: usize = 1 << 20;
 const OVERHEAD_BYTES: usize = 64;
 /// The limit of the queue. Half of it is left for the messages of `cron` itself, which need no room.
 const LINES_MAX: usize = 2 * ROOM_BYTES / OVERHEAD_BYTES;
-/// A reader that has taken nothing for this time counts as stalled, until it takes a line.
+/// At the end of a stop, a reader counts as stalled if it has not emptied the queue within this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two checks for that.
+const STALL_POLL: Duration = Duration::from_secs(1);
 
 type Queued = (Vec<u8>, Option<OwnedSemaphorePermit>);
 
@@ -45,18 +45,10 @@ type Queued = (Vec<u8>, Option<OwnedSemaphorePermit>);
 pub(super) struct Sink {
     queue: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
-    counts: Arc<Counts>,
+    /// The number of lines that were dropped, and not yet reported.
+    dropped: Arc<AtomicUsize>,
     /// Whether the format of the log applies.
     is_log: bool,
-}
-
-/// Numbers of lines.
-struct Counts {
-    written: AtomicU64,
-    /// The value of `written` at which the reader has last stalled.
-    stalled_at: AtomicU64,
-    /// Those that were dropped, and not yet reported.
-    dropped: AtomicUsize,
 }
 
 impl Sink {
@@ -68,18 +60,14 @@ impl Sink {
         let stream = File::from(stream.try_clone_to_owned()?);
         let (queue, queued) = mpsc::channel(LINES_MAX);
         let (done, end) = oneshot::channel::<()>();
-        let counts = Arc::new(Counts {
-            written: AtomicU64::new(0),
-            stalled_at: AtomicU64::new(u64::MAX),
-            dropped: AtomicUsize::new(0),
-        });
+        let dropped = Arc::new(AtomicUsize::new(0));
 
-        let for_writer = Arc::clone(&counts);
+        let for_writer = Arc::clone(&dropped);
         thread::Builder::new().name("output".into()).spawn(move || {
             write(queued, &stream, &for_writer, is_log);
             drop(done);
         })?;
-        Ok((Self { queue, room: Arc::new(Semaphore::new(ROOM_BYTES)), counts, is_log }, end))
+        Ok((Self { queue, room: Arc::new(Semaphore::new(ROOM_BYTES)), dropped, is_log }, end))
     }
 
     /// Prints a message of `cron` without waiting.
@@ -93,7 +81,7 @@ impl Sink {
     }
 
     /// Passes on each line of a pipe after this prefix, until the pipe is closed.
-    pub(super) async fn relay(self, prefix: String, pipe: Receiver) {
+    pub(super) async fn relay(self, prefix: String, pipe: impl AsyncRead + Unpin) {
         let mut pipe = BufReader::new(pipe);
 
         while let Some(text) = next_line(&mut pipe).await {
@@ -103,36 +91,41 @@ impl Sink {
             }
             line.push(b'\n');
 
-            match self.room_for(line.len()).await {
+            match self.reserve(line.len() + OVERHEAD_BYTES).await {
                 Some(room) => self.push(line, Some(room)),
-                None => _ = self.counts.dropped.fetch_add(1, Relaxed),
+                None => _ = self.dropped.fetch_add(1, Relaxed),
             }
         }
     }
 
-    /// Waits for as long as the reader takes lines, also those of other jobs.
-    async fn room_for(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let Counts { written, stalled_at, .. } = &*self.counts;
-        let size = (bytes + OVERHEAD_BYTES) as u32;
-        let mut room = pin!(Arc::clone(&self.room).acquire_many_owned(size));
+    /// Waits until the lines that are held up now have a place in the queue.
+    pub(super) async fn wait_for_room(&self) {
+        drop(self.reserve(1).await);
+    }
 
-        loop {
-            let before = written.load(Relaxed);
-            if stalled_at.load(Relaxed) == before {
-                return None;
-            }
-            if let Ok(room) = timeout(STALL_TIMEOUT, &mut room).await {
-                return room.ok();
-            }
-            if written.load(Relaxed) == before {
-                stalled_at.store(before, Relaxed);
-            }
+    /// Waits until the queued output of the jobs is written.
+    pub(super) async fn flush(&self) {
+        drop(self.reserve(ROOM_BYTES).await);
+    }
+
+    /// Drops all further output of the jobs once the reader has stalled, and says so in `log`.
+    pub(super) async fn drop_if_stalled(self, log: Self) {
+        while timeout(STALL_TIMEOUT, self.flush()).await.is_ok() {
+            sleep(STALL_POLL).await;
         }
+
+        self.room.close();
+        log.note("warning: dropping the rest of the output, because its reader holds up the stop");
+    }
+
+    /// Serves its callers in order. Returns None if the output is dropped.
+    async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.room).acquire_many_owned(bytes as u32).await.ok()
     }
 
     fn push(&self, line: Vec<u8>, room: Option<OwnedSemaphorePermit>) {
         if self.queue.try_send((line, room)).is_err() {
-            self.counts.dropped.fetch_add(1, Relaxed);
+            self.dropped.fetch_add(1, Relaxed);
         }
     }
 }
@@ -148,18 +141,17 @@ async fn next_line(pipe: &mut (impl AsyncBufRead + Unpin)) -> Option<Vec<u8>> {
 }
 
 /// Goes on after an error, because a full disk may have room again later.
-fn write(mut queued: mpsc::Receiver<Queued>, stream: &File, counts: &Counts, is_log: bool) {
+fn write(mut queued: mpsc::Receiver<Queued>, stream: &File, dropped: &AtomicUsize, is_log: bool) {
     while let Some((line, _room)) = queued.blocking_recv() {
         if let Err(error) = os::write_all(stream, &line)
             && !is_log
         {
             note_failure(&error);
         }
-        counts.written.fetch_add(1, Relaxed);
 
-        let dropped = counts.dropped.swap(0, Relaxed);
-        if dropped > 0 {
-            let lines = counted(dropped, "line");
+        let count = dropped.swap(0, Relaxed);
+        if count > 0 {
+            let lines = counted(count, "line");
             log::print_warning(&format!("dropped {lines} of output, because nobody was reading"));
         }
     }
@@ -168,6 +160,34 @@ fn write(mut queued: mpsc::Receiver<Queued>, stream: &File, counts: &Counts, is_
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::fd::AsFd as _;
+
+    #[tokio::test(start_paused = true)]
+    async fn output_waits_for_its_reader() {
+        let (reader, writer) = io::pipe().unwrap();
+        let (sink, _) = Sink::start(writer.as_fd(), false).unwrap();
+        drop(writer);
+
+        let output = "line\n".repeat(50_000);
+        let mut relay = Box::pin(sink.relay("a: ".into(), output.as_bytes()));
+        assert!(timeout(Duration::from_hours(1), &mut relay).await.is_err());
+
+        let read = thread::spawn(move || io::read_to_string(reader).unwrap());
+        relay.await;
+        assert_eq!(read.join().unwrap().matches("a: line\n").count(), 50_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_reader_does_not_hold_up_a_stop() {
+        let (_reader, writer) = io::pipe().unwrap();
+        let (sink, _) = Sink::start(writer.as_fd(), false).unwrap();
+        tokio::spawn(sink.clone().drop_if_stalled(sink.clone()));
+
+        let output = vec![b'x'; 2 * ROOM_BYTES];
+        let relay = sink.clone().relay("a: ".into(), output.as_slice());
+        assert!(timeout(2 * STALL_TIMEOUT, relay).await.is_ok());
+        assert!(sink.dropped.load(Relaxed) > 0);
+    }
 
     #[tokio::test]
     async fn every_byte_belongs_to_a_line() {

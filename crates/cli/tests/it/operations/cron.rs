@@ -208,17 +208,12 @@ fn cron_waits_for_its_agent_and_survives_its_restart() {
 }
 
 #[test]
-fn jobs_go_on_if_nobody_reads_their_output() {
+fn jobs_go_on_if_their_output_is_closed() {
     let group = Group::joined(1, "");
     group.dir.write("crontab", line("--job a", OFTEN, &format!("seq 50000 && {LOG_RUN}")));
 
     let mut cron = start(&group, 0, "");
-    cron.pause_reading(true);
-    wait_for_run(&group);
-
     cron.close_output();
-    cron.pause_reading(false);
-    cron.wait_stderr("of output, because nobody was reading");
     wait_for_run(&group);
     cron.stop();
 }
