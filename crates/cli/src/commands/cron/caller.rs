@@ -49,6 +49,9 @@ pub(crate) async fn run_caller() -> anyhow::Result<ExitCode> {
         ended = Box::pin(call) => Some(ended?.code),
     };
 
+    // A last line without a line break is passed on when its pipe closes.
+    drop(streams);
+
     if has_held.get() {
         reporter.advise(&match code {
             Some(code) => format!("ended with exit code {code}"),

@@ -31,7 +31,7 @@ use tokio::{
 /// The options of a line that does not have its own.
 const DEFAULTS: [(&str, &str); 2] = [("--attempts=", "3"), ("--retry-delay=", "10s")];
 const KEEP_OUTPUT: &str = "--keep-output";
-/// All lines may be due at once, and each call takes four open files.
+/// All lines may be due at once, and each call takes five open files.
 const OPEN_FILES: u64 = 8 * JOBS_MAX as u64;
 
 pub(super) struct Calls<'a> {
@@ -70,13 +70,16 @@ impl<'a> Calls<'a> {
 
         let (stdout, stdout_passed) = relay(&self.stdout, &name)?;
         let (stderr, stderr_passed) = relay(&self.stderr, &name)?;
+        // In the pipe of the command, a message would continue a line that the command has not ended.
+        let (messages, messages_passed) = relay(&self.stderr, &name)?;
+
         let (link, caller_end) = UnixStream::pair()?;
         let mut caller = Command::new(own_program()?)
             .arg0(OsStr::from_bytes(caller::NAME.to_bytes()))
             .arg(name.as_str())
             .stdin(OwnedFd::from(caller_end))
             .stdout(Stdio::null())
-            .stderr(stderr.try_clone()?)
+            .stderr(messages)
             .spawn()
             .context("cannot start a process")?;
 
@@ -87,7 +90,7 @@ impl<'a> Calls<'a> {
         self.exits.spawn(async move {
             let status = caller.wait().await;
             // Otherwise each further call of the line would leave its pipes behind while a reader is stalled.
-            tokio::join!(stdout_passed, stderr_passed);
+            tokio::join!(stdout_passed, stderr_passed, messages_passed);
             (name, status)
         });
         Ok(())

@@ -89,8 +89,8 @@ fn command_gets_its_variables_and_input_and_its_output_has_its_name() {
     assert_eq!(lines, ["a: one", "a: two", "a: hello world b 1 home"]);
     cron.wait_text("a: web1 is up");
     cron.wait_text("a: last");
-    cron.wait_stderr("a: bad \u{fffd}");
-    cron.wait_stderr("ended with exit code 0\n");
+    cron.wait_stderr("a: bad \u{fffd}\n");
+    cron.wait_stderr("a: ended with exit code 0\n");
 }
 
 #[test]
