@@ -234,8 +234,8 @@ pub fn output_elsewhere(history: &[v1::Run]) -> Option<String> {
 
     failed.output.is_none().then(|| {
         format!(
-            "The output of the last failed run is only on {machine}: see the log of the service there, or the mail of \
-             cron. With --keep-output, it appears here."
+            "The output of the last failed run is only on {machine}: see the log of `roundelay cron` there, or the \
+             output of `roundelay lock`. With --keep-output, it appears here."
         )
     })
 }
