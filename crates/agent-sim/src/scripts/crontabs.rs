@@ -5,6 +5,7 @@ use crate::{
     fleet::{Fleet, Setup},
     secs,
 };
+use roundelay::host::clock::wall_ms;
 use roundelay_client::{
     api::v1,
     calls::offer_jobs,
@@ -87,6 +88,30 @@ fn outage_keeps_the_alert_and_only_an_edit_ends_it() {
         fleet.offer(1, &[]);
         assert_eq!(fleet.overdue_jobs(0), Vec::<String>::new());
         assert_eq!(fleet.offer(0, &["report"]), [false], "a line that returns has missed nothing");
+    });
+}
+
+#[test]
+fn new_job_needs_the_time_that_has_come_before_its_first_offer() {
+    on_fleet(Setup::of(3), |fleet| {
+        let read_ms = fleet.run(0, async { wall_ms() });
+        fleet.wait(secs(70));
+
+        let job = v1::Job {
+            schedule: "* * * * *".into(),
+            timezone: "UTC".into(),
+            catch_up: true,
+            called_ms: Some(read_ms),
+            ..<_>::default()
+        };
+        let jobs = vec![v1::OfferedJob { lock: "report".into(), job: Some(job) }];
+        fleet.run(0, async move {
+            let patience = Patience::within(Some(secs(60)));
+            let mut link = Link::open(local_agent(), patience, |_| {}).await.unwrap();
+            offer_jobs(&mut link, "/etc/jobs", jobs).await.unwrap();
+        });
+
+        assert_eq!(fleet.offer(0, &["report"]), [true]);
     });
 }
 

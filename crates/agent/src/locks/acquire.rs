@@ -352,7 +352,7 @@ impl Acquirer {
 
         let turn = guard.begin_request_after(request, call.job_age()).await;
         beginning.is_answered = !matches!(turn, Err(JobError::Lost));
-        turn.map_err(jobs::call::explain)
+        turn.map_err(|error| jobs::call::explain_call(error, announcer.job))
     }
 
     /// Waits until the next attempt may start (J22), unless the call ends before.

@@ -17,8 +17,9 @@ pub(crate) mod run;
 pub(crate) mod steering;
 
 use roundelay::{
+    LockName,
     calendar::Zone,
-    jobs::{Attempt, Job, Schedule},
+    jobs::{Attempt, Job, JobError, Schedule},
 };
 use roundelay_program::output::{exactly, shell_word};
 
@@ -38,6 +39,16 @@ fn timing_of(attempt: &Attempt) -> String {
     match attempt.schedule() {
         Some(schedule) => format!("the schedule '{}' ({})", schedule.expression, schedule.zone),
         None => format!("a period of {}", exactly(attempt.run.call.period_ms)),
+    }
+}
+
+/// Says why the group refuses a job, with the command for the remedy if there is one.
+fn describe_refusal(error: &JobError, job: &LockName) -> String {
+    match error {
+        JobError::OtherLock(_) => {
+            format!("{error} with {}", jobs_command(job.as_str(), "--forget"))
+        }
+        _ => error.to_string(),
     }
 }
 

@@ -74,7 +74,7 @@ function jobItem(group, job, opened) {
 
 /** @param {Group} group */
 export const noJobs = ({ facts }) =>
-  (facts.isInDoubt("jobs") ? "The agent knows of no job." : "No jobs. roundelay lock NAME --schedule @daily -- COMMAND creates one.");
+  (facts.isInDoubt("jobs") ? "The agent knows of no job." : "No jobs. roundelay cron FILE runs a crontab, and roundelay lock NAME --schedule @daily -- COMMAND a single job.");
 
 /** @type {View["open"]} */
 function open(root, group, redraw) {

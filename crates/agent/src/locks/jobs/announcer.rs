@@ -1,7 +1,7 @@
 //! Tells the group of a call that does not have its lock (J17), in the time zone that applies to it (J25).
 
 use super::{
-    call::{explain, success_in, until_skipped},
+    call::{explain_call, success_in, until_skipped},
     request::JobRequest,
 };
 use crate::{
@@ -60,7 +60,7 @@ impl Announcer<'_> {
                         break until_skipped(&request, &self.call.lock, self.node).await;
                     }
                     Err(JobError::Lost) => {}
-                    Err(error) => return explain(error).into(),
+                    Err(error) => return explain_call(error, self.job).into(),
                 }
             }
             sleep(RETRY_DELAY).await;

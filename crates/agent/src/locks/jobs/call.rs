@@ -1,7 +1,8 @@
 //! The call of a job: its validation, and the answers for a caller that does not run it.
 
 use super::{
-    format_time, health::agree, jobs_command, request::JobRequest, run::to_api, timing_of,
+    describe_refusal, format_time, health::agree, jobs_command, request::JobRequest, run::to_api,
+    timing_of,
 };
 use crate::group::{
     observer::{ANSWER_TIMEOUT, Upstream},
@@ -98,6 +99,16 @@ pub(crate) fn explain(error: JobError) -> Status {
         _ => Code::FailedPrecondition,
     };
     refused(code, error)
+}
+
+/// Like [`explain`], for a call of this job.
+pub(crate) fn explain_call(error: JobError, job: &JobRequest) -> Status {
+    match error {
+        JobError::OtherLock(_) => {
+            refused(Code::FailedPrecondition, describe_refusal(&error, &job.own.job))
+        }
+        _ => explain(error),
+    }
 }
 
 /// Returns the last event of a skipped call, which is the success, or else its error.

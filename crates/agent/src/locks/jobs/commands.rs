@@ -63,9 +63,11 @@ impl Commands {
             return Ok(());
         }
 
+        let by_hand =
+            if request.own.repeats { "" } else { ", or add --now to run a changed command" };
         let reason = format!(
             "this machine has already called the job {name} with another command for the same scheduled time, so \
-             this one was not run; give each line its own name with --job, or add --now to run a changed command"
+             this one was not run; give each line its own name with --job{by_hand}"
         );
         Err(refused(Code::FailedPrecondition, reason))
     }

@@ -152,7 +152,7 @@ impl<'a> Health<'a> {
             failure = failure
                 .with_detail(&format!("it has failed on {count} machines since its last success"));
         }
-        Some(failure.with_remedy(MAKE_UP))
+        Some(failure.with_remedy(self.make_up()))
     }
 
     fn delay(&self) -> Option<Description> {
@@ -173,11 +173,11 @@ impl<'a> Health<'a> {
                 Cause::Late => "was later than its --max-delay",
                 _ => "did not get the lock",
             };
-            format!("A caller {cause}. {MAKE_UP}")
+            format!("A caller {cause}. {}", self.make_up())
         } else if let Some(machines) = self.offering_machines() {
             format!(
-                "A crontab on {machines} has its line, so check the service there. If that no longer exists, retire \
-                 the job with {}",
+                "A crontab on {machines} has its line, and the log of `roundelay cron` there says why it has not \
+                 run. If that crontab no longer exists, retire the job with {}",
                 self.command("--forget")
             )
         } else {
@@ -187,6 +187,18 @@ impl<'a> Health<'a> {
             )
         };
         Some(observed(format!("overdue: {missed}")).with_remedy(remedy))
+    }
+
+    /// Says how to run the job by hand. A line of a crontab has no `roundelay lock` command yet.
+    fn make_up(&self) -> String {
+        if self.job.active_offers().next().is_none() {
+            return MAKE_UP.into();
+        }
+
+        let lock = shell_word(self.job.lock().as_str());
+        let name = shell_word(self.job.name.as_str());
+        let job = if name == lock { String::new() } else { format!(" --job {name}") };
+        format!("To make up for it, run `roundelay lock {lock}{job} --now -- COMMAND`")
     }
 
     fn offering_machines(&self) -> Option<String> {
@@ -290,7 +302,7 @@ pub(super) mod tests {
     use super::*;
     use roundelay::{
         LockName, Name,
-        jobs::{Call, Outcome, Run, Slot},
+        jobs::{Call, Offer, Outcome, Run, Slot},
     };
 
     pub(crate) const HOUR: u64 = 3_600_000;
@@ -365,6 +377,16 @@ pub(super) mod tests {
         assert!(!failed.overdue);
 
         assert!(first(job("@daily", &[(0, Some(0))]), 30).overdue);
+    }
+
+    #[test]
+    fn job_of_a_crontab_gets_a_whole_command() {
+        let mut job = job("@daily", &[(0, Some(0)), (24, Some(3))]);
+        job.offers.push(Offer::new(Name::new("web1").unwrap(), "/etc/jobs".parse().unwrap()));
+        assert!(findings(&job, false, 25).ends_with("`roundelay lock default --now -- COMMAND`"));
+
+        job.attempts[1].lock = LockName::new("repo");
+        assert!(findings(&job, false, 25).contains("`roundelay lock repo --job default --now "));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! A crontab repeats its offer for as long as it runs. A repetition writes only if something has changed.
 
-use super::{request::JobRequest, steering::change};
+use super::{describe_refusal, request::JobRequest, steering::change};
 use crate::locks::holds::MemberHolds;
 use futures_util::future::try_join_all;
 use roundelay::{
@@ -74,7 +74,8 @@ impl Line {
         let timezone = zone.map_or_else(|| self.job.timezone.clone(), |zone| zone.to_string());
 
         let other_lock = job.filter(|job| !job.allows(&self.lock)).map(|job| job.lock().clone());
-        let refusal = other_lock.map(|lock| JobError::OtherLock(lock).to_string());
+        let refusal =
+            other_lock.map(|lock| describe_refusal(&JobError::OtherLock(lock), &self.name));
         v1::OfferResult { timezone, refusal: refusal.unwrap_or_default(), ..<_>::default() }
     }
 }
@@ -125,9 +126,11 @@ impl Crontab<'_> {
 
     /// Records the schedule as the first call of `--repeat` does, so that the job runs from its next time on.
     async fn announce(&self, line: &Line) -> Result<v1::OfferResult, JobError> {
+        // The crontab may have waited for its agent, and a time that has come meanwhile needs its run.
+        let read_ms = line.job.called_ms.map_or(self.now_ms, |read_ms| read_ms.min(self.now_ms));
         let mut job = v1::Job {
             machine: self.own.machine.to_string(),
-            called_ms: Some(self.now_ms),
+            called_ms: Some(read_ms),
             catch_up: true,
             repeats: true,
             ..line.job.clone()
@@ -146,7 +149,7 @@ impl Crontab<'_> {
         let (is_due, refusal) = match self.node.announce_job(notice).await {
             Ok(skip) => (skip.is_none(), String::new()),
             Err(JobError::Lost) => return Err(JobError::Lost),
-            Err(error) => (false, error.to_string()),
+            Err(error) => (false, describe_refusal(&error, &line.name)),
         };
         Ok(v1::OfferResult { timezone, is_due, refusal, warning })
     }

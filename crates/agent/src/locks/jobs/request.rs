@@ -33,6 +33,10 @@ impl JobRequest {
             job.timezone_origin = Origin::Machine.into();
         }
 
+        if job.timezone_origin() == Origin::Variable && !job.schedule.is_empty() {
+            Zone::new(&job.timezone).map_err(|error| format!("cannot use CRON_TZ: {error}"))?;
+        }
+
         Ok(Self {
             own: jobs::request(job, lock)?,
             command_hash: mem::take(&mut job.command_hash),
@@ -153,6 +157,15 @@ pub(super) mod tests {
 
         assert_eq!(request.follow(Some(&job("@daily", &[(0, Some(0))]))), None);
         assert_eq!(request.current().schedule().unwrap().zone.as_str(), "UTC");
+    }
+
+    #[test]
+    fn wrong_zone_names_its_variable() {
+        let timezone_origin = Origin::Variable.into();
+        let mut call = v1::Job { timezone: "Mars".into(), timezone_origin, ..daily() };
+
+        let error = JobRequest::new(&mut call, &LockName::default_lock()).err().unwrap();
+        assert!(error.starts_with("cannot use CRON_TZ: "), "{error}");
     }
 
     #[test]
