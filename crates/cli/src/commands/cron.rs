@@ -33,17 +33,17 @@ use caller::Order;
 use calls::Calls;
 use crontab::Crontab;
 use futures_util::{FutureExt as _, StreamExt as _, stream::BoxStream};
-use lines::Lines;
+use lines::{Lines, News};
 use offers::Offers;
 use roundelay::host::clock::wall_ms;
 use roundelay_client::calls::OFFER_INTERVAL;
 use roundelay_program::{
     log,
-    output::{self, Printable as _, counted},
+    output::{self, counted, exactly},
 };
 use rustix::process::Signal;
 use sink::Sink;
-use std::{io, os::fd::AsFd as _, pin::pin, process::ExitCode, time::Duration};
+use std::{io, mem, os::fd::AsFd as _, pin::pin, process::ExitCode, time::Duration};
 use table::Remark;
 use tokio::time::{sleep, timeout};
 use watcher::{Source, Watcher};
@@ -54,6 +54,8 @@ const USAGE: u8 = 2;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// A signal counts as a second one only after this time. A terminal and the first process of a container may both send it.
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
+/// A call without its lock ends within this time after a stop. The calls that remain are running their jobs.
+const WITHDRAWAL_TIME: Duration = Duration::from_millis(300);
 /// How long the last output waits for its reader.
 const READER_GRACE: Duration = Duration::from_secs(3);
 
@@ -121,6 +123,7 @@ impl Service<'_> {
         let mut offers = Offers::new(self.args, self.stderr.clone())?;
         let mut pause = Duration::ZERO;
         let mut is_accepted = false;
+        let mut has_changed = false;
         let mut last_error = None::<String>;
 
         loop {
@@ -135,11 +138,12 @@ impl Service<'_> {
                 Event::Stopped => return Ok(()),
                 Event::Changed(crontab) => {
                     self.adopt(crontab);
+                    has_changed = true;
                     Duration::ZERO
                 }
                 Event::Done(Ok(results)) => {
-                    let remarks = self.lines.accept(results, wall_ms());
-                    self.warn_of(&remarks);
+                    let news = self.lines.accept(results, wall_ms());
+                    self.report(&news, mem::take(&mut has_changed));
                     is_accepted = true;
                     last_error = None;
                     OFFER_INTERVAL
@@ -187,8 +191,8 @@ impl Service<'_> {
         let (due, pause) = self.lines.take_due(now_ms, |name| self.calls.has(name));
 
         for call in due {
-            for report in call.dropped() {
-                self.stderr.note(&report.describe());
+            for text in call.dropped() {
+                self.stderr.note(&text);
             }
             // The machine may have room for a process again at the next time.
             if let Err(error) = self.calls.start(&call) {
@@ -209,6 +213,19 @@ impl Service<'_> {
         }
     }
 
+    /// Reports the answer to an offer. `has_changed` marks the first one after a change of the file.
+    fn report(&self, news: &News, has_changed: bool) {
+        let file = &self.args.file;
+        self.warn_of(&news.warnings);
+        for remark in &news.accepted {
+            self.stderr.note(&remark.in_file(file));
+        }
+
+        if has_changed {
+            self.stderr.note(&format!("the group has recorded the change of {}", file.display()));
+        }
+    }
+
     fn reject(&self, errors: &[Remark]) {
         let file = &self.args.file;
         for error in errors {
@@ -225,8 +242,21 @@ impl Service<'_> {
 
     /// Lets the running jobs finish, and then stops those that remain.
     async fn stop(&mut self) {
+        let drain = self.args.drain;
         self.calls.order_all(Order::Withdraw);
-        self.wait_for_calls(self.args.drain).await;
+        let _ = timeout(WITHDRAWAL_TIME.min(drain), self.calls.finish()).await;
+
+        let running = self.calls.jobs().len();
+        if running > 0 && drain > WITHDRAWAL_TIME {
+            let limit = exactly(drain.as_millis() as u64);
+            let jobs = counted(running, "running job");
+            self.stderr.note(&format!("stopping: waiting up to {limit} (--drain) for {jobs}"));
+        }
+        self.wait_for_calls(drain.saturating_sub(WITHDRAWAL_TIME)).await;
+
+        for job in self.calls.jobs() {
+            self.stderr.note(&format!("{job}: stopping it, because the wait for it is over"));
+        }
 
         // Each caller keeps its own time limit from now on.
         self.calls.order_all(Order::Terminate);

@@ -66,14 +66,17 @@ pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
 
 /// Returns a hash of the command, so that the agent can find another line for the same job. 0 turns that off.
 ///
-/// The first call of `--repeat` may follow an edit of its command, so only the later ones count.
+/// The first call of `--repeat` may follow an edit of its command, so only the later ones count. A line of a crontab always
+/// has a `--job`, and its variables and its directory belong to its command.
 fn command_hash(args: &Lock) -> u64 {
-    if args.job.name.is_some() || args.job.catch_up {
+    let flags = &args.job;
+    let has_opted_out = flags.name.is_some() && flags.cron_home.is_none();
+    if has_opted_out || flags.catch_up {
         return 0;
     }
 
     let mut hasher = DefaultHasher::new();
-    args.command.hash(&mut hasher);
+    (&args.command, &flags.cron_variables, &flags.cron_home).hash(&mut hasher);
     hasher.finish().max(1)
 }
 

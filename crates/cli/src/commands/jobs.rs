@@ -74,7 +74,7 @@ async fn forget_job(link: &Link, name: &str) -> anyhow::Result<&'static str> {
 
     link.check_write(reply).with_context(|| format!("cannot forget {name}"))?;
     Ok(
-        "is forgotten; the next `roundelay lock` runs it. With --every, that run starts a new period. For an \
-        extra run, use `roundelay lock --now` instead",
+        "is forgotten; a crontab with its line creates it again, and so does its `roundelay lock` command. With \
+        --every, the next run starts a new period",
     )
 }

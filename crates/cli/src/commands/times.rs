@@ -40,6 +40,13 @@ impl Times {
         self.wait_from(now_ms);
     }
 
+    /// Like [`Self::restart`], and returns the first times that have had no call.
+    pub(super) fn catch_up(&mut self, now_ms: u64) -> Vec<u64> {
+        let passed = self.passed_before(self.calendar.latest(now_ms).unwrap_or(now_ms));
+        self.restart(now_ms);
+        passed
+    }
+
     /// Moves the schedule to the time zone that the job has. Returns whether that is another one.
     pub(super) fn follow(&mut self, zone: &str) -> bool {
         zone != self.zone().name().as_str() && self.use_zone(zone)
@@ -65,13 +72,17 @@ impl Times {
     /// Notes a call. Returns the first times that have had none, as during a long run or while the machine was suspended.
     pub(super) fn call(&mut self, now_ms: u64) -> Vec<u64> {
         let own_ms = self.time_of_call(now_ms);
-        let after = |time_ms: &u64| self.calendar.next_after(*time_ms);
-        let times = iter::successors(after(&self.served_ms), after);
-        let passed = times.take_while(|time_ms| *time_ms < own_ms).take(HISTORY_MAX).collect();
+        let passed = self.passed_before(own_ms);
 
         self.served_ms = own_ms;
         self.wait_from(now_ms);
         passed
+    }
+
+    fn passed_before(&self, own_ms: u64) -> Vec<u64> {
+        let after = |time_ms: &u64| self.calendar.next_after(*time_ms);
+        let times = iter::successors(after(&self.served_ms), after);
+        times.take_while(|time_ms| *time_ms < own_ms).take(HISTORY_MAX).collect()
     }
 
     /// Returns the time that a call belongs to. Shortly before a time, it leaves out the latest one.

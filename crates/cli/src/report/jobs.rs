@@ -179,7 +179,7 @@ impl From<v1::Run> for RunLine {
 /// Formats the jobs as a table, followed by their histories, outputs and findings.
 pub(super) fn describe(jobs: &[JobLine]) -> String {
     if jobs.is_empty() {
-        return "no jobs; `roundelay lock NAME --schedule @daily -- COMMAND` creates one".into();
+        return "no jobs; `roundelay cron FILE` runs a crontab, and `roundelay lock NAME --schedule @daily -- COMMAND` a single job".into();
     }
 
     let titles =

@@ -122,7 +122,8 @@ Examples:
   roundelay jobs nightly --pause       skip all runs until --resume
   roundelay jobs nightly --forget      retire the job
 
-For an extra run of a job, add --now to its `roundelay lock` command.")]
+For an extra run of a job, add --now to its `roundelay lock` command.
+For a line of a crontab, use `roundelay lock LOCK --job NAME --now -- COMMAND`.")]
 #[command(group = ArgGroup::new("change").args(["pause", "resume", "forget"]).requires("name").conflicts_with("watch"))]
 pub(crate) struct Jobs {
     /// Job to show with its history [default: list all]
@@ -137,7 +138,7 @@ pub(crate) struct Jobs {
     #[arg(long)]
     pub(crate) resume: bool,
 
-    /// Remove this job and its history; the next `roundelay lock` runs it, and starts a new period for --every
+    /// Remove this job and its history; a line that remains creates it again, and starts a new period for --every
     #[arg(long)]
     pub(crate) forget: bool,
 

@@ -62,6 +62,11 @@ impl<'a> Calls<'a> {
         self.links.contains_key(job)
     }
 
+    /// Returns the jobs whose calls have not ended.
+    pub(super) fn jobs(&self) -> impl ExactSizeIterator<Item = &LockName> {
+        self.links.keys()
+    }
+
     pub(super) fn start(&mut self, call: &Call<'_>) -> anyhow::Result<()> {
         let name = call.job.name.clone();
         let mut input = os::anonymous_file()?;

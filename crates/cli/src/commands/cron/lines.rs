@@ -10,7 +10,8 @@ use crate::{
 };
 use roundelay::LockName;
 use roundelay_client::api::v1::{self, job::Origin};
-use std::{collections::BTreeMap, time::Duration};
+use roundelay_program::output::Printable as _;
+use std::{collections::BTreeMap, mem, time::Duration};
 
 /// The interval between reads of the rules of the time zones. Each one parses all schedules again.
 const ZONES_INTERVAL_MS: u64 = 3_600_000;
@@ -26,6 +27,10 @@ struct Line {
     entry: Entry,
     times: Times,
     stage: Stage,
+    /// When the line got its schedule. A new job counts its times from then on.
+    read_ms: u64,
+    /// Whether a time has come while the last call had not ended.
+    was_busy: bool,
     /// The reason why the group has refused the last offer, or nothing.
     refusal: String,
 }
@@ -48,6 +53,16 @@ pub(super) struct Call<'a> {
     pub(super) catches_up: bool,
     /// Earlier times that have had no call.
     passed: Vec<u64>,
+    /// The reason for that.
+    cause: &'static str,
+}
+
+/// The changes in the answers of the group.
+#[derive(Default)]
+pub(super) struct News {
+    pub(super) warnings: Vec<Remark>,
+    /// The lines that are no longer refused.
+    pub(super) accepted: Vec<Remark>,
 }
 
 impl Lines {
@@ -75,22 +90,21 @@ impl Lines {
         self.all.iter().map(Line::offer).collect()
     }
 
-    /// Takes the results for [`Self::offers`], and returns those remarks of the group that are new.
-    pub(super) fn accept(&mut self, results: Vec<v1::OfferResult>, now_ms: u64) -> Vec<Remark> {
+    /// Takes the results for [`Self::offers`].
+    pub(super) fn accept(&mut self, results: Vec<v1::OfferResult>, now_ms: u64) -> News {
         let rereads_zones = now_ms.abs_diff(self.zones_read_ms) >= ZONES_INTERVAL_MS;
         if rereads_zones {
             self.zones_read_ms = now_ms;
         }
 
-        let mut remarks = Vec::new();
+        let mut news = News::default();
         for (line, result) in self.all.iter_mut().zip(results) {
             if rereads_zones {
                 line.times.reread_zone();
             }
-            let number = line.entry.number;
-            remarks.extend(line.accept(result, now_ms).map(|text| Remark::at(number, text)));
+            line.accept(result, now_ms, &mut news);
         }
-        remarks
+        news
     }
 
     /// Returns the calls to make now, and how long to sleep after that. A line has only one call at a time.
@@ -111,7 +125,9 @@ impl Lines {
 
             if !pause.is_zero() {
                 shortest = shortest.min(pause);
-            } else if !has_call(&line.entry.job.name) {
+            } else if has_call(&line.entry.job.name) {
+                line.was_busy = true;
+            } else {
                 due.push(line.call(now_ms));
             }
         }
@@ -122,31 +138,40 @@ impl Lines {
 impl Line {
     fn new(entry: Entry, now_ms: u64) -> Self {
         let times = Times::new(entry.calendar.clone(), now_ms);
-        Self { entry, times, stage: Stage::New, refusal: String::new() }
+        Self {
+            entry,
+            times,
+            stage: Stage::New,
+            read_ms: now_ms,
+            was_busy: false,
+            refusal: String::new(),
+        }
     }
 
     /// The options of the line are left out, because only its calls need them.
     fn offer(&self) -> v1::OfferedJob {
         let Entry { job, calendar, origin, .. } = &self.entry;
+        let is_new = self.stage == Stage::New;
         let offered = v1::Job {
             name: job.name.to_string(),
             schedule: calendar.schedule().expression.to_string(),
             timezone: calendar.zone().name().to_string(),
             timezone_origin: (*origin).into(),
-            catch_up: self.stage == Stage::New,
+            catch_up: is_new,
+            called_ms: is_new.then_some(self.read_ms),
             ..v1::Job::default()
         };
         v1::OfferedJob { lock: job.lock.to_string(), job: Some(offered) }
     }
 
     /// A line that is refused still makes its calls, so that it runs as soon as the cause is gone.
-    fn accept(&mut self, result: v1::OfferResult, now_ms: u64) -> Option<String> {
+    fn accept(&mut self, result: v1::OfferResult, now_ms: u64, news: &mut News) {
         let v1::OfferResult { timezone, is_due, refusal, warning } = result;
         if self.entry.origin.yields_to_job() && !timezone.is_empty() {
             self.times.follow(&timezone);
         }
 
-        // A time may have come between the group's decision and its answer.
+        // A time may have come since the line was read.
         let is_late = self.stage == Stage::New && self.times.pause(now_ms) == Some(Duration::ZERO);
         if is_due || is_late {
             self.stage = Stage::Behind;
@@ -154,39 +179,54 @@ impl Line {
             self.stage = Stage::Current;
         }
 
-        let is_news = !refusal.is_empty() && refusal != self.refusal;
-        self.refusal = refusal;
-        if is_news {
-            return Some(format!("the job {} cannot run: {}", self.entry.job.name, self.refusal));
+        let number = self.entry.number;
+        if !warning.is_empty() {
+            news.warnings.push(Remark::at(number, warning));
         }
-        (!warning.is_empty()).then_some(warning)
+        if refusal == self.refusal {
+            return;
+        }
+
+        let name = &self.entry.job.name;
+        if refusal.is_empty() {
+            news.accepted.push(Remark::at(number, format!("the group now accepts the job {name}")));
+        } else {
+            news.warnings.push(Remark::at(number, format!("the job {name} cannot run: {refusal}")));
+        }
+        self.refusal = refusal;
     }
 
     fn call(&mut self, now_ms: u64) -> Call<'_> {
         let catches_up = self.stage == Stage::Behind;
         self.stage = Stage::Current;
 
-        let passed = if catches_up {
-            self.times.restart(now_ms);
-            Vec::new()
+        let cause = if mem::take(&mut self.was_busy) {
+            "it was still running the job, or waiting to run it"
+        } else if catches_up {
+            "it was waiting for its agent or its group"
         } else {
-            self.times.call(now_ms)
+            "it was suspended or overloaded, or its clock was set"
         };
+
+        let passed = if catches_up { self.times.catch_up(now_ms) } else { self.times.call(now_ms) };
         let zone = self.times.zone().name().as_str();
-        Call { job: &self.entry.job, zone, origin: self.entry.origin, catches_up, passed }
+        Call { job: &self.entry.job, zone, origin: self.entry.origin, catches_up, passed, cause }
     }
 }
 
 impl Call<'_> {
-    /// Names the times that this call leaves out.
-    pub(super) fn dropped(&self) -> Vec<LockReport> {
+    /// Names the times that this call leaves out. Like the messages of a caller, each begins with its job.
+    pub(super) fn dropped(&self) -> Vec<String> {
         let report = |time_ms: &u64| LockReport::Dropped {
             lock: self.job.lock.to_string(),
             job: self.job.name.to_string(),
             scheduled_ms: *time_ms,
             timezone: self.zone.into(),
         };
-        self.passed.iter().map(report).collect()
+        let explain = |report: LockReport| {
+            format!("{}: {}, because {}", self.job.name, report.describe(), self.cause)
+        };
+        self.passed.iter().map(report).map(explain).collect()
     }
 }
 
@@ -262,6 +302,23 @@ mod tests {
 
         let (due, _) = lines.take_due(START + 3 * HOUR, |_| false);
         assert_eq!(due[0].passed, [START + HOUR, START + 2 * HOUR]);
+
+        let text = &due[0].dropped()[0];
+        assert!(text.starts_with("default: dropped ") && text.contains("still running"), "{text}");
+    }
+
+    #[test]
+    fn new_line_counts_its_times_from_when_it_was_read() {
+        let called_ms = |lines: &Lines| lines.offers()[0].job.as_ref().unwrap().called_ms;
+        let mut lines = Lines::default();
+        lines.replace(vec![entry("@hourly", "old")], START);
+        lines.replace(vec![entry("@hourly", "new")], START + HOUR);
+        assert_eq!(called_ms(&lines), Some(START));
+
+        let now_ms = START + 3 * HOUR - 1;
+        lines.accept(vec![v1::OfferResult::default()], now_ms);
+        assert_eq!(called_ms(&lines), None);
+        assert_eq!(lines.take_due(now_ms, |_| false).0[0].passed, [START + HOUR]);
     }
 
     #[test]
@@ -287,12 +344,17 @@ mod tests {
     }
 
     #[test]
-    fn refusal_is_named_once() {
+    fn refusal_and_its_end_are_named_once() {
         let mut lines = accepted(v1::OfferResult::default());
         let refused = || vec![v1::OfferResult { refusal: "no room".into(), ..<_>::default() }];
 
         let expected = Remark::at(7, "the job default cannot run: no room");
-        assert_eq!(lines.accept(refused(), START), [expected]);
-        assert!(lines.accept(refused(), START).is_empty());
+        assert_eq!(lines.accept(refused(), START).warnings, [expected]);
+        assert!(lines.accept(refused(), START).warnings.is_empty());
+
+        let granted = || vec![v1::OfferResult::default()];
+        let expected = Remark::at(7, "the group now accepts the job default");
+        assert_eq!(lines.accept(granted(), START).accepted, [expected]);
+        assert!(lines.accept(granted(), START).accepted.is_empty());
     }
 }

@@ -8,7 +8,7 @@
 //! | `command` | split a command from its input, and check its first word |
 //! | `options` | read the comment `# @roundelay …` |
 //! | `name` | derive the default name of a job |
-//! | `machine` | look up users and programs |
+//! | `machine` | look up users, programs and directories |
 
 mod command;
 mod line;

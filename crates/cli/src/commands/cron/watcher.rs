@@ -19,6 +19,8 @@ const POLL: Duration = Duration::from_secs(1);
 /// A file that does not end with a line break has to stay the same for so many polls. Its writer may not be done, as
 /// after the `>` of a shell has emptied it.
 const UNFINISHED_POLLS: u32 = 10;
+/// The number of polls between retries of a failed read. The error may be transient.
+const RETRY_POLLS: u32 = 5;
 
 type Read = Result<Crontab, Vec<Remark>>;
 
@@ -32,6 +34,8 @@ pub(super) struct Source {
     path: PathBuf,
     /// The version that was read last.
     read: Option<Version>,
+    /// The errors of that read.
+    errors: Vec<Remark>,
     /// The version at the last poll, and the number of polls since it has appeared.
     seen: Option<Version>,
     calm_polls: u32,
@@ -82,17 +86,19 @@ impl Source {
     /// Call this before the first read, so that no change is missed.
     pub(super) fn new(path: &Path) -> Self {
         let version = Version::of(path);
-        Self { path: path.into(), read: version, seen: version, calm_polls: 0 }
+        Self { path: path.into(), read: version, errors: Vec::new(), seen: version, calm_polls: 0 }
     }
 
-    /// Reads each version once, when it has stopped changing.
+    /// Reads each version when it has stopped changing, and again until that succeeds. Returns each result once.
     fn poll(&mut self, is_requested: bool) -> Option<Read> {
         let version = Version::of(&self.path);
         let is_calm = mem::replace(&mut self.seen, version) == version;
         self.calm_polls = if is_calm { self.calm_polls.saturating_add(1) } else { 0 };
 
         let is_ready = is_calm && version != self.read && self.looks_finished();
-        if !is_ready && !is_requested {
+        let has_failed = version == self.read && !self.errors.is_empty();
+        let is_retry = has_failed && self.calm_polls.is_multiple_of(RETRY_POLLS);
+        if !is_ready && !is_requested && !is_retry {
             return None;
         }
 
@@ -106,8 +112,11 @@ impl Source {
             return None;
         }
 
+        let errors = read.as_ref().err().cloned().unwrap_or_default();
+        let is_news = is_ready || is_requested || errors != self.errors;
         self.read = version;
-        Some(read)
+        self.errors = errors;
+        is_news.then_some(read)
     }
 
     fn looks_finished(&self) -> bool {
@@ -169,6 +178,15 @@ mod tests {
 
         fs::remove_dir_all(dir).unwrap();
         assert_eq!(reads(&mut source), [(1, None)]);
+    }
+
+    #[test]
+    fn failed_read_is_repeated_without_a_change() {
+        let (dir, mut source) = linked("retries");
+        source.errors = vec![Remark::of_file("cannot read the file")];
+
+        assert_eq!(reads(&mut source), [(RETRY_POLLS - 1, Some(1))]);
+        fs::remove_dir_all(dir).unwrap();
     }
 
     #[test]

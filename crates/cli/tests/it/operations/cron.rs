@@ -69,6 +69,29 @@ fn each_time_runs_on_one_machine() {
 }
 
 #[test]
+fn two_crontabs_of_a_machine_cannot_share_a_job_in_silence() {
+    let group = Group::joined(1, "");
+    group.dir.write("crontab", line("--job a", OFTEN, LOG_RUN));
+    group.dir.write("other", line("--job a", OFTEN, &format!("true; {LOG_RUN}")));
+
+    let mut crons = ["crontab", "other"].map(|file| {
+        let mut command = group.command(0, &format!("cron {file}"));
+        let cron = Process::spawn(command.env("HOME", group.dir.path()));
+        cron.wait_stderr(": 1 job");
+        cron
+    });
+    let before = runs(&group);
+    wait_until("three runs", || runs(&group) >= before + 3);
+
+    let mut log = String::new();
+    for cron in &mut crons {
+        cron.signal("TERM");
+        log += &cron.finish().stderr;
+    }
+    assert_contains(&log, "has already called the job a with another command");
+}
+
+#[test]
 fn command_gets_its_variables_and_input_and_its_output_has_its_name() {
     let group = Group::joined(1, "");
     let script = format!(
@@ -136,6 +159,7 @@ fn job_with_another_lock_runs_once_it_is_forgotten() {
 
     let cron = start(&group, 0, "");
     cron.wait_stderr("crontab:2: the job a cannot run: the job runs under the lock a");
+    cron.wait_stderr("`roundelay jobs a --forget`");
     assert_eq!(runs(&group), 0);
     group.wait_ok(0, "jobs a --forget");
     wait_until("a run", || runs(&group) > 0);
@@ -143,6 +167,7 @@ fn job_with_another_lock_runs_once_it_is_forgotten() {
     group.dir.write("crontab", "");
     cron.signal("HUP");
     cron.wait_stderr("read crontab: 0 jobs");
+    cron.wait_stderr("the group has recorded the change of crontab");
 }
 
 #[test]
@@ -156,6 +181,7 @@ fn stop_lets_a_running_job_finish_and_starts_no_other() {
     wait_until("a run", || runs(&group) > 0);
     cron.signal("TERM");
     wait_until("the end of the waiting call", || children(&cron.id().to_string()).len() == 1);
+    cron.wait_stderr("stopping: waiting up to 1h (--drain) for ");
     wait_until("an empty queue", || !group.ok(0, "locks busy").contains("1 waiting"));
 
     holder.release();
@@ -172,7 +198,8 @@ fn job_that_outlasts_the_stop_gets_one_sigterm_and_is_killed() {
 
     let mut cron = start(&group, 0, "--drain 100ms");
     let pid = cron.line().replace("a: ", "");
-    cron.stop();
+    cron.signal("TERM");
+    cron.finish().reports(0, "a: stopping it");
 
     wait_until("the end of the job", || !is_alive(&pid));
     assert_eq!(group.dir.read("signals"), "TERM\n");

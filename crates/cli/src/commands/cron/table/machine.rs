@@ -1,4 +1,4 @@
-//! The users and programs of a machine, which tell a user column from a command.
+//! The users, programs and directories of a machine, as far as a crontab names them.
 
 use crate::commands::program::is_found_in;
 use nix::unistd::User;
@@ -9,6 +9,8 @@ pub(super) trait Machine {
 
     /// Looks for a name or an absolute path. `path` is the `PATH` of the crontab, if that has one.
     fn has_program(&self, name: &str, path: Option<&str>) -> bool;
+
+    fn has_directory(&self, path: &str) -> bool;
 }
 
 pub(super) struct ThisMachine;
@@ -20,6 +22,10 @@ impl Machine for ThisMachine {
 
     fn has_program(&self, name: &str, path: Option<&str>) -> bool {
         is_found_in(Path::new(name), path)
+    }
+
+    fn has_directory(&self, path: &str) -> bool {
+        Path::new(path).is_dir()
     }
 }
 

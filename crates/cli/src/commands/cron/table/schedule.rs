@@ -36,6 +36,10 @@ pub(super) fn split(line: &str) -> Result<Timing<'_>, String> {
     match parse(&schedule) {
         Ok(_) => Ok(Timing::Runs { schedule, rest }),
         Err(error) if Some(&error) == NO_DAY_ERROR.as_ref() => Ok(Timing::Never(NO_DAY)),
+        Err(error) if schedule.starts_with('@') => Err(format!(
+            "{schedule:?} is not a schedule: {error}; use one of them, or five fields such as \"*/5 * * * *\" for \
+             every five minutes"
+        )),
         Err(error) => Err(error.to_string()),
     }
 }

@@ -25,6 +25,10 @@ impl Machine for Fake {
             || ["backup", "date", "mail"].contains(&name)
             || ["root", "mon"].contains(&name) && path == Some("/opt")
     }
+
+    fn has_directory(&self, path: &str) -> bool {
+        path == "/srv"
+    }
 }
 
 fn parse(text: &str) -> Result<Table, Vec<Remark>> {
@@ -163,9 +167,10 @@ fn variables_without_effect_are_named() {
     }
     assert_notice("PATH=$PATH:/opt\n@daily date", 1, "expands no variables");
     assert_notice("SHELL=/opt/fish\n@daily date", 1, "not on this machine");
+    assert_notice("HOME=/home/ann\n@daily date", 1, "no directory");
     assert_remark(&parse("TZ=UTC\n@daily date").unwrap().notices, None, "set CRON_TZ");
 
-    let harmless = "MAILTO=\"\"\nRANDOM_DELAY=0\nTZ=UTC\nCRON_TZ=UTC\n@daily date";
+    let harmless = "HOME=/srv\nMAILTO=\"\"\nRANDOM_DELAY=0\nTZ=UTC\nCRON_TZ=UTC\n@daily date";
     assert!(parse(harmless).unwrap().notices.is_empty());
 }
 
@@ -195,6 +200,7 @@ fn all_names_of_cron_are_schedules() {
         assert_eq!(job(&format!("{name}\tdate")).schedule, name);
     }
     assert_error("@often date", 1, "@daily");
+    assert_error("@every 5m date", 1, "\"@every\" is not a schedule");
 }
 
 #[test]

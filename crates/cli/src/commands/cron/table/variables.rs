@@ -58,6 +58,11 @@ impl Variables {
                 "the shell {value:?} is not on this machine, so its commands will fail; check its path"
             )));
         }
+        if name == "HOME" && !machine.has_directory(value) {
+            return Ok(Some(format!(
+                "HOME is {value:?}, which is no directory on this machine, so its commands will fail; check its path"
+            )));
+        }
         Ok(caveat(name, value).map(|caveat| format!("{name} {caveat}")))
     }
 }
