@@ -21,7 +21,7 @@ def build_program(root: str) -> str:
     """Builds the program, and returns its path."""
     if os.name != "posix":
         sys.exit("error: roundelay runs on Linux and macOS; on Windows, install it inside WSL")
-    for tool, name in [("cargo", "Rust 1.95 or later"), (os.environ.get("CC", "cc"), "a C compiler")]:
+    for tool, name in [("cargo", "Rust 1.100 or later"), (os.environ.get("CC", "cc"), "a C compiler")]:
         if not shutil.which(tool.split()[0]):
             sys.exit(
                 f"error: building roundelay needs {name}, but {tool} is missing; install it, {CLIENT_ONLY}"

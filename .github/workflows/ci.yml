@@ -28,7 +28,7 @@ jobs:
     timeout-minutes: 100
     container:
       # `.ci/run` installs Debian's packages as root, and the instruction counts are those of this compiler.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # The tests create network namespaces, leave orphans to the first process, and keep simulated disks in memory.
       options: --privileged --init --shm-size 2g
     steps:

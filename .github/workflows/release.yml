@@ -21,7 +21,7 @@ env:
   REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
   TAG: ${{ github.ref_name }}
   # A later compiler can pass flags that the pinned Zig refuses.
-  RUSTUP_TOOLCHAIN: 1.96.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   build:

@@ -95,7 +95,7 @@ def test_missing_rust_is_named(tmp_path: Path) -> None:
     done = subprocess.run(command, cwd=ROOT, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
 
     assert done.returncode == 1
-    assert done.stderr.splitlines()[-1].startswith("error: building roundelay needs Rust 1.95 or later")
+    assert done.stderr.splitlines()[-1].startswith("error: building roundelay needs Rust 1.100 or later")
 
 
 def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:

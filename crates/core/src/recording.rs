@@ -26,7 +26,10 @@ use crate::{
     time::Time,
     trace::TraceHasher,
 };
-use alloc::{string::String, vec::Vec};
+use alloc::{
+    string::{String, ToString as _},
+    vec::Vec,
+};
 use core::{
     fmt,
     hash::{Hash, Hasher},
@@ -116,8 +119,8 @@ pub enum Error {
     },
     /// The header is damaged.
     Header,
-    /// A part cannot be decoded.
-    Malformed(postcard::Error),
+    /// A part cannot be decoded, for this reason.
+    Malformed(String),
 }
 
 /// Writes a recording.
@@ -240,11 +243,7 @@ fn hash_of(bytes: &[u8]) -> u64 {
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
-    match postcard::take_from_bytes(body) {
-        Ok((value, [])) => Ok(value),
-        Ok(_) => Err(Error::Malformed(postcard::Error::DeserializeBadEncoding)),
-        Err(error) => Err(Error::Malformed(error)),
-    }
+    postcard::from_bytes_exact(body).map_err(|error| Error::Malformed(error.to_string()))
 }
 
 /// Appends `value` with a length prefix, and returns the offset of `value`.
@@ -252,7 +251,7 @@ fn write_part<T: Serialize>(value: &T, max: usize, out: &mut Vec<u8>) -> Result<
     let prefix = out.len();
     let start = prefix + LENGTH;
     out.resize(start, 0);
-    *out = postcard::to_extend(value, core::mem::take(out)).expect("derived encoders do not fail");
+    postcard::to_extend(value, out).expect("derived encoders do not fail");
 
     let length = out.len() - start;
     if length > max {

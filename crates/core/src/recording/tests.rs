@@ -255,10 +255,10 @@ fn excessive_length_is_refused() {
 
 #[test]
 fn decoded_names_are_checked() {
-    let bad = postcard::to_allocvec("no comma, please").unwrap();
+    let bad = postcard::to_vec("no comma, please").unwrap();
     assert!(postcard::from_bytes::<Name>(&bad).is_err());
-    let bad = postcard::to_allocvec("no\nline").unwrap();
+    let bad = postcard::to_vec("no\nline").unwrap();
     assert!(postcard::from_bytes::<LockName>(&bad).is_err());
-    let good = postcard::to_allocvec(&name(1)).unwrap();
+    let good = postcard::to_vec(&name(1)).unwrap();
     assert_eq!(postcard::from_bytes::<Name>(&good), Ok(name(1)));
 }

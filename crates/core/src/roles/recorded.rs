@@ -62,9 +62,9 @@ mod tests {
         let voter = |node| Voter::new(name(node), InstanceId(7), None);
         let plain = Plan::new(1, 2, 3, Some(4), vec![voter(0), voter(1)]);
         let released = (1_u64, 2_u64, 3_u64, Some(4_usize), &plain.voters, 0_u64);
-        assert_eq!(postcard::to_allocvec(&plain), postcard::to_allocvec(&released));
+        assert_eq!(postcard::to_vec(&plain), postcard::to_vec(&released));
 
         let plan = Plan { absent: Absent::new(vec![voter(2)], true), ..plain };
-        assert_eq!(postcard::from_bytes(&postcard::to_allocvec(&plan).unwrap()), Ok(plan));
+        assert_eq!(postcard::from_bytes(&postcard::to_vec(&plan).unwrap()), Ok(plan));
     }
 }

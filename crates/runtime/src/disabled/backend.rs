@@ -63,7 +63,7 @@ pub(super) fn write_values<'a>(
     match *database {}
 }
 
-pub(super) fn encode_entry(_: &LogEntry, _: Vec<u8>) -> Vec<u8> {
+pub(super) fn encode_entry(_: &LogEntry, _: &mut Vec<u8>) {
     unreachable!("{DISABLED}")
 }
 

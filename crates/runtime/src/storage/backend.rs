@@ -49,9 +49,8 @@ pub(super) fn open_with_reserve(path: &Path) -> Result<Database> {
         return open(path);
     }
 
-    let file = ReservingFile::new(file, path, bytes);
-    let opened = file.and_then(|file| settings().create_with_backend(file));
-    opened.map_err(|error| explain(error.into(), "open", path))
+    let file = ReservingFile::new(file, path, bytes).map_err(failed("open", path))?;
+    settings().create_with_backend(file).map_err(|error| explain(error.into(), "open", path))
 }
 
 pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
@@ -116,8 +115,8 @@ pub(super) fn write_values<'a>(
 }
 
 /// Appends an entry to `bytes`.
-pub(super) fn encode_entry(entry: &LogEntry, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(entry, bytes).expect("every entry can be encoded")
+pub(super) fn encode_entry(entry: &LogEntry, bytes: &mut Vec<u8>) {
+    postcard::to_extend(entry, bytes).expect("every entry can be encoded");
 }
 
 /// Returns the entry, and the bytes that follow it.

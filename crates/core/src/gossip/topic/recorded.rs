@@ -68,15 +68,14 @@ mod tests {
     #[test]
     fn stamp_survives_a_recording() {
         let plain = Topic::new("a b").unwrap();
-        assert_eq!(postcard::to_allocvec(&plain), postcard::to_allocvec("a b"));
+        assert_eq!(postcard::to_vec(&plain), postcard::to_vec("a b"));
 
         let id = Some(MessageId::new("order", 7));
         let version = Some(Version::new(u64::MAX, 3));
         let full = Stamp { time_ms: 1, age_ms: 2, id, version, is_removal: true };
         let block = plain.with(Some(full), [0, 7].into());
         for topic in [block, plain.with_stamp(full), plain.with_stamp(Stamp::default()), plain] {
-            let read: Topic =
-                postcard::from_bytes(&postcard::to_allocvec(&topic).unwrap()).unwrap();
+            let read: Topic = postcard::from_bytes(&postcard::to_vec(&topic).unwrap()).unwrap();
             assert_eq!((&read, read.stamp(), read.ends()), (&topic, topic.stamp(), topic.ends()));
         }
     }

@@ -156,22 +156,22 @@ fn recordings_keep_old_bytes_and_new_fields() {
     let old = cron.job_at(0);
     let of_job = (&old.name, &old.attempts, &old.pause, &old.announcement, old.forgotten);
     let of_call = (&call.job, &call.call, &call.timing, call.attempts);
-    assert_eq!(postcard::to_allocvec(&(&old, &call)), postcard::to_allocvec(&(of_job, of_call)));
+    assert_eq!(postcard::to_vec(&(&old, &call)), postcard::to_vec(&(of_job, of_call)));
 
     let late = Request { max_delay_ms: Some(1), ..daily(2 * DAY + HOUR) };
     cron.announce(&late, None);
     cron.run_after(now(3 * DAY), HOUR);
     let attempt = &old.attempts[0];
     let of_attempt = (&attempt.run, &attempt.lock, &attempt.slot, false, false, &attempt.leftover);
-    assert_eq!(postcard::to_allocvec(attempt), postcard::to_allocvec(&of_attempt));
+    assert_eq!(postcard::to_vec(attempt), postcard::to_vec(&of_attempt));
 
     let of_late = (&late.job, &late.call, &late.timing, 2_u8, late.attempts, Some(1_u64), false);
-    assert_eq!(postcard::to_allocvec(&late), postcard::to_allocvec(&of_late));
+    assert_eq!(postcard::to_vec(&late), postcard::to_vec(&of_late));
 
     let patient = Request { retry_delay_ms: 1, ..daily(4 * DAY) };
     cron.call(patient.clone(), 1);
     cron.offer(0, true, 4 * DAY);
 
     let all = (old, call, cron.job_at(0), late, patient);
-    assert_eq!(postcard::from_bytes(&postcard::to_allocvec(&all).unwrap()), Ok(all));
+    assert_eq!(postcard::from_bytes(&postcard::to_vec(&all).unwrap()), Ok(all));
 }

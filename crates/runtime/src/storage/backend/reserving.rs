@@ -1,7 +1,7 @@
 //! A file for redb that keeps room beyond its end, so that views and holds can be saved on a full disk.
 
 use crate::{host::disk, sync::lock};
-use redb::{BackendError, DatabaseError, StorageBackend, backends::FileBackend};
+use redb::{BackendError, StorageBackend, backends::FileBackend};
 use std::{
     fs::File,
     io,
@@ -31,8 +31,8 @@ struct Size {
 }
 
 impl ReservingFile {
-    pub(super) fn new(file: File, path: &Path, bytes: u64) -> Result<Self, DatabaseError> {
-        let inner = FileBackend::new(file.try_clone()?)?;
+    pub(super) fn new(file: File, path: &Path, bytes: u64) -> io::Result<Self> {
+        let inner = FileBackend::new(file.try_clone()?);
         let size = Mutex::new(Size { used: bytes, has_reserve: false });
 
         let this = Self { inner, file, path: path.to_owned(), size };
@@ -46,13 +46,13 @@ impl ReservingFile {
 }
 
 impl StorageBackend for ReservingFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(lock(&self.size).used.min(self.inner.len()?))
     }
 
     /// Truncation frees the reserve, and a full disk would not return it. So the file keeps its length there. It looks
     /// as if the process had crashed between a commit and the truncation, which redb handles at the next start.
-    fn set_len(&self, bytes: u64) -> io::Result<()> {
+    fn set_len(&self, bytes: u64) -> Result<(), BackendError> {
         let mut size = lock(&self.size);
         let real = self.inner.len()?;
 
@@ -70,7 +70,7 @@ impl StorageBackend for ReservingFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         // The disk may have room again.
         let mut size = lock(&self.size);
         if !size.has_reserve {
@@ -81,15 +81,15 @@ impl StorageBackend for ReservingFile {
         self.inner.sync_data()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.inner.read(offset, out)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.inner.write(offset, data)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.inner.close()
     }
 

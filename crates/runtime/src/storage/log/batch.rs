@@ -39,7 +39,7 @@ impl Batch {
         self.last_offset = self.bytes.len();
         // Leaves room for the length, which `pad` fills in.
         self.bytes.extend_from_slice(&[0; 4]);
-        self.bytes = encode_entry(entry, std::mem::take(&mut self.bytes));
+        encode_entry(entry, &mut self.bytes);
         wire::append_labels(labels, &mut self.bytes);
         self.pad(0);
     }

@@ -1,7 +1,7 @@
 //! A simulated disk that may lose power, and then keeps a random part of the unsynced data.
 
 use crate::wire::tests::random::Random;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard},
@@ -152,31 +152,31 @@ impl Process {
 }
 
 impl StorageBackend for Process {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.state()?.visible.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let state = self.state()?;
         let at = offset as usize;
 
         let bytes = state.visible.get(at..at + out.len());
-        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.change(Change::Resize(len as usize))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.change(Change::Resize(len as usize))?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.change(Change::Write(offset as usize, data.to_vec()))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.change(Change::Write(offset as usize, data.to_vec()))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut state = self.state()?;
         if state.spend() {
-            return Err(io::Error::other("the power went out"));
+            return Err(io::Error::other("the power went out").into());
         }
 
         state.unsynced.clear();

@@ -24,7 +24,7 @@ fn save(view: u64, added: &[u64], ended: &[u64]) -> Save {
     let ended: Vec<HoldId> = ended.iter().copied().map(HoldId).collect();
 
     // Outside the core, only decoding creates a save.
-    let fields = postcard::to_extend(&(1_u64, view, 0_u64, holds, ended), Vec::new()).unwrap();
+    let fields = postcard::to_vec(&(1_u64, view, 0_u64, holds, ended)).unwrap();
     postcard::from_bytes(&fields).unwrap()
 }
 
