@@ -25,10 +25,15 @@ program dist crates bench: export RUSTFLAGS ?=
 
 # CROSS_TOOLCHAIN names the directory of another Rust toolchain, if the default one lacks the targets for other systems.
 CROSS = PATH="$(if $(CROSS_TOOLCHAIN),$(CROSS_TOOLCHAIN)/bin:)$$PATH"
+# With CROSS_IS_OLDER=1, that toolchain may be older than the workspace requires.
+ifdef CROSS_IS_OLDER
+CROSS += RUSTC_WORKSPACE_WRAPPER='$(abspath .ci/older-rustc)'
+CROSS_FLAGS = --ignore-rust-version
+endif
 has_target = [ -d "$$($(CROSS) rustc --print target-libdir --target $(1))" ]
 # Runs `cargo-zigbuild $(1)` for the target $(2). Checks and tests may compile a missing standard library from `rust-src`.
-cross = if $(call has_target,$(2)); then $(CROSS) cargo-zigbuild $(1) --locked --target $(2) $(3); \
-  else $(CROSS) RUSTC_BOOTSTRAP=1 cargo-zigbuild $(1) --locked --target $(2) -Zbuild-std $(3); fi
+cross = if $(call has_target,$(2)); then $(CROSS) cargo-zigbuild $(1) $(CROSS_FLAGS) --locked --target $(2) $(3); \
+  else $(CROSS) RUSTC_BOOTSTRAP=1 cargo-zigbuild $(1) $(CROSS_FLAGS) --locked --target $(2) -Zbuild-std $(3); fi
 
 LECTURE = $(TARGET_DIR)/lecture
 WASM = wasm32-unknown-unknown
@@ -330,7 +335,7 @@ instructions:                        ## counts the instructions of common operat
 
 lecture:                             ## the lecture as a folder for any web server (needs the WebAssembly target)
 	@$(call has_target,$(WASM)) || { echo 'the WebAssembly target is missing; run `rustup target add $(WASM)`'; exit 1; }
-	$(CROSS) $(CARGO) build --package roundelay-lecture-wasm --locked --target $(WASM) --profile wasm
+	$(CROSS) $(CARGO) build $(CROSS_FLAGS) --package roundelay-lecture-wasm --locked --target $(WASM) --profile wasm
 	rm -rf '$(LECTURE)' && mkdir -p '$(LECTURE)'
 	cp $(filter-out %.ts,$(wildcard crates/lecture/page/*)) '$(LECTURE)'
 	cp '$(TARGET_DIR)/$(WASM)/wasm/roundelay_lecture_wasm.wasm' '$(LECTURE)/simulator.wasm'

@@ -92,7 +92,7 @@ async fn run_until_exit(
         prepared = prepare_storage(&mut args, &context) => prepared?,
         () = context.shutdown.requested() => return Ok(()),
     }
-    let hosts = remember_hosts(args.data_dir.as_deref().map(hosts_file::load).unwrap_or_default());
+    let hosts = remember_hosts(args.data_dir.as_deref().map_or_default(hosts_file::load));
 
     let mut entrance = Entrance::open(&args, users)?;
     let name = identity::own_name(&args)?;

@@ -240,7 +240,7 @@ impl StatusSource {
     /// The nodes that the group lacks, sorted by name.
     fn missing(&self, status: &stack::Status) -> Vec<v1::MissingMember> {
         let node = &self.node;
-        let members = self.roster.voters().map(|voters| voters.ids).unwrap_or_default();
+        let members = self.roster.voters().map_or_default(|voters| voters.ids);
         let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
         let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
 

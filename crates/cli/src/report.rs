@@ -184,8 +184,8 @@ impl Printable for Answer {
             Self::Checked(finding) => describe_finding(finding),
             Self::Settings { file, settings } => describe_settings(file.as_deref(), settings),
             Self::Published { reach, value, .. } => {
-                let value = value.map(ValueEffect::describe).unwrap_or_default();
-                let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
+                let value = value.map_or_default(ValueEffect::describe);
+                let reach = reach.as_ref().map_or_default(describe_reach);
                 format!("published{value}{reach}")
             }
             Self::Conflict { message, .. } => escape(message),

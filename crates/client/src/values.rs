@@ -45,7 +45,7 @@ async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Res
 
     while page.more {
         let last = values.last().and_then(|value| value.message.as_ref());
-        let after = last.map(|message| message.topic.clone()).unwrap_or_default();
+        let after = last.map_or_default(|message| message.topic.clone());
         page = ask(link, v1::ValuesRequest { after, ..request.clone() }).await?;
         values.append(&mut page.values);
     }

@@ -298,7 +298,7 @@ impl Stack {
 
     /// Returns the first own rumor that no neighbour has confirmed. A node that is its whole network waits for nobody.
     pub fn kept_end(&self) -> u64 {
-        let span = self.gossip().map(Gossip::unconfirmed_span).unwrap_or_default();
+        let span = self.gossip().map_or_default(Gossip::unconfirmed_span);
         if span.is_empty() || self.is_whole_network() { span.end } else { span.start }
     }
 

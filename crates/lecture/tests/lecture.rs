@@ -282,7 +282,7 @@ fn printed(number: usize, lesson: &Lesson) -> String {
         }
     }
 
-    let without = lesson.rule.map(|rule| format!(" --without {}", rule.name)).unwrap_or_default();
+    let without = lesson.rule.map_or_default(|rule| format!(" --without {}", rule.name));
     let _ = writeln!(
         text,
         "Link: `#lesson={0}`. As text: `roundelay sim story {0}{without}`.\n",

@@ -235,7 +235,7 @@ impl Node {
     /// Returns the counters of gossip for the messages of users.
     #[doc(hidden)]
     pub async fn gossip_usage(&self) -> Usage {
-        self.inspect(|core| core.gossip().map(Gossip::usage).unwrap_or_default()).await
+        self.inspect(|core| core.gossip().map_or_default(Gossip::usage)).await
     }
 
     /// Returns the members of the network that this node has [joined](crate::Gossip::join), including itself. With

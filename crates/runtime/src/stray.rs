@@ -86,7 +86,7 @@ impl Strays {
     }
 
     pub(crate) fn joins(&self) -> Vec<String> {
-        lock(&self.check).as_ref().map(|(check, _)| check.joins().to_vec()).unwrap_or_default()
+        lock(&self.check).as_ref().map_or_default(|(check, _)| check.joins().to_vec())
     }
 
     pub(crate) fn is_settled(&self) -> bool {
@@ -98,7 +98,7 @@ impl Strays {
     }
 
     pub(crate) fn stance(&self) -> Stance {
-        lock(&self.check).as_ref().map(|(check, _)| check.stance()).unwrap_or_default()
+        lock(&self.check).as_ref().map_or_default(|(check, _)| check.stance())
     }
 
     pub(crate) fn observed(&self) -> Option<(GroupId, u64)> {

@@ -71,7 +71,7 @@ impl Identity {
     }
 
     fn profile_text(&self) -> String {
-        self.profile.as_ref().map(|profile| profile.text()).unwrap_or_default()
+        self.profile.as_ref().map_or_default(|profile| profile.text())
     }
 
     /// Returns whether the application accepts a peer with this profile.

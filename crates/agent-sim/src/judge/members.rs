@@ -313,7 +313,7 @@ impl Members {
     /// Returns the possible witnesses. None counts after an orderly stop, which may have decided a view of one unnoticed.
     fn witnesses(&self) -> Names {
         let witness = self.witness.as_ref().filter(|it| !it.may_leave_one(&self.names));
-        witness.map(Witness::candidates).unwrap_or_default()
+        witness.map_or_default(Witness::candidates)
     }
 
     /// Returns the members of a view of two that the other one may have replaced with the witness, without printing that.

@@ -1,5 +1,7 @@
 //! Ordered messages stay on disk by size, and outlast the machines that first had them.
 
+#![allow(clippy::single_range_in_vec_init, reason = "a list of gaps often has one range")]
+
 use super::on_fleet;
 use crate::{
     fleet::{Fleet, Program, Setup, Storage, calls, connect},

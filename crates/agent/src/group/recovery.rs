@@ -191,7 +191,7 @@ impl Inquiry {
         }
 
         let known = node.members().await.into_iter().find(|it| it.name.as_str() == witness);
-        let address = known.map(|it| it.address).unwrap_or_default();
+        let address = known.map_or_default(|it| it.address);
         match probe(witness, &address, node.credentials()).await {
             Ok(answer) if answer.stored > Some(self.last.view) => Err(format!(
                 "the witness {witness} has gone on without this agent, and has newer data. Repair the link to it, or run \
@@ -317,7 +317,7 @@ pub(crate) async fn last_view(node: &Node) -> v1::LastViewResponse {
         stored: last.stored,
         has_left: last.has_left,
         durable_position: last.durable_position,
-        witness: last.witness.map(|name| name.to_string()).unwrap_or_default(),
+        witness: last.witness.map_or_default(|name| name.to_string()),
         has_data: None,
     }
 }

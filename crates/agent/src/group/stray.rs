@@ -184,9 +184,5 @@ fn as_weighed(other: v1::OtherGroup, weighed: &[v1::OtherGroup]) -> v1::OtherGro
 }
 
 fn to_api(Contact { address, name, .. }: Contact) -> v1::OtherGroup {
-    v1::OtherGroup {
-        name: name.map(|name| name.to_string()).unwrap_or_default(),
-        address,
-        ..<_>::default()
-    }
+    v1::OtherGroup { name: name.map_or_default(|name| name.to_string()), address, ..<_>::default() }
 }

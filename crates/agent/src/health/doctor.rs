@@ -85,10 +85,7 @@ impl Doctor {
         Diagnosis {
             summary,
             severity: severity.into(),
-            findings: last
-                .as_ref()
-                .map(|round| round.findings(current.is_some()))
-                .unwrap_or_default(),
+            findings: last.as_ref().map_or_default(|round| round.findings(current.is_some())),
             age_ms: last.as_ref().map_or(0, |round| round.age().as_millis() as u64),
             outdated: current.is_none(),
         }

@@ -87,7 +87,7 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
         } else {
             (Severity::Good, format!("absent; {}", effect_of_absence(evidence.status)))
         };
-        let why = evidence.refusal(name).map(|why| format!(" ({why})")).unwrap_or_default();
+        let why = evidence.refusal(name).map_or_default(|why| format!(" ({why})"));
 
         Check::Member.finds(name, severity, observed(observation + &why).with_remedy(remedy))
     };

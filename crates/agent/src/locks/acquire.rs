@@ -109,7 +109,7 @@ impl Grant {
                     previous: job.previous_attempt().map(describe),
                     scheduled_ms: job.stands_for().map(|slot| slot.time_ms),
                     attempt: job.stands_for().map_or(0, |slot| slot.attempt),
-                    timezone: schedule.map(|it| it.zone.to_string()).unwrap_or_default(),
+                    timezone: schedule.map_or_default(|it| it.zone.to_string()),
                 })
             }
             Self::Relayed(lock) => lock.due.clone(),

@@ -186,7 +186,7 @@ async fn break_ordinary(
         } else {
             let request = v1::BreakRequest { fences, ..request.clone() };
             let answer = table.ask(member, |mut calls| async move { calls.r#break(request).await });
-            answer.await.map(|answer| answer.broken).unwrap_or_default()
+            answer.await.map_or_default(|answer| answer.broken)
         };
         ((told.len() < wanted).then(|| member.clone()), told)
     };

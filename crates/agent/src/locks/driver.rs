@@ -330,7 +330,7 @@ impl Driver<'_> {
 
     fn announce(&self, id: Option<HoldId>) {
         let Self { call, acquirer, first, .. } = *self;
-        let hold = id.map(|id| id.to_string()).unwrap_or_default();
+        let hold = id.map_or_default(|id| id.to_string());
         call.try_send(Kind::Held(v1::Held { hold }));
 
         if let Some(id) = id.filter(|_| !call.is_detached) {

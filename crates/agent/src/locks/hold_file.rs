@@ -52,7 +52,7 @@ impl HoldFile {
     /// Creates the table, with the holds of the previous instance, if there is a data directory.
     pub(crate) fn open(dir: Option<&Path>, boot: Option<Boot>) -> Self {
         let path = dir.map(|dir| dir.join(LOCAL_HOLDS));
-        let content = path.as_deref().map(read).unwrap_or_default();
+        let content = path.as_deref().map_or_default(read);
 
         // No process outlasts a boot.
         let endings = Arc::<Endings>::default();

@@ -24,5 +24,5 @@ impl Owner {
 
 /// A note as the API represents it.
 pub(crate) fn note_text(note: Option<&Note>) -> String {
-    note.map(ToString::to_string).unwrap_or_default()
+    note.map_or_default(ToString::to_string)
 }

@@ -308,7 +308,7 @@ impl LockTable {
         v1::LockInfo {
             lease_ms: if waits_for_lease(lock) { lease_ms } else { None },
             lock: lock.lock.to_string(),
-            at: at.map(|id| node.name_of(id)).unwrap_or_default(),
+            at: at.map_or_default(|id| node.name_of(id)),
             fence: lock.fence,
             waiting: lock.waiters as u64,
             wanted_by: lock.wanted_by.iter().map(|id| node.name_of(*id)).collect(),

@@ -144,7 +144,7 @@ pub(super) fn to_version(bytes: &[u8]) -> Result<Option<Version>, Status> {
 }
 
 pub(super) fn to_bytes(version: Option<Version>) -> Bytes {
-    version.map(|version| version_bytes(version.to_number())).unwrap_or_default()
+    version.map_or_default(|version| version_bytes(version.to_number()))
 }
 
 /// A relayed change always has a base (K17). Suppose that the network delays it, the observer repeats it through another

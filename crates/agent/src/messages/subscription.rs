@@ -234,7 +234,7 @@ impl Subscription {
         let lacks_some = |it: &Period| !log.is_whole(it.since(), interest, now.boot_ms);
         let event = v1::ListenEvent {
             is_incomplete: is_unknown || (wants_earlier && period.as_ref().is_some_and(lacks_some)),
-            end: end.as_ref().map(End::encode).unwrap_or_default(),
+            end: end.as_ref().map_or_default(End::encode),
             ..<_>::default()
         };
 

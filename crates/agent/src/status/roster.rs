@@ -355,7 +355,7 @@ impl<'a> Census<'a> {
             zone: voter.and_then(|it| Some(it.zone.as_ref()?.to_string())).unwrap_or_default(),
             can_retire: voter.is_some_and(|voter| storage_of(voter.instance).is_some()),
             dispensable: state == State::Down && !is_expected,
-            instance: announced.map(|record| instance_bytes(record.life)).unwrap_or_default(),
+            instance: announced.map_or_default(|record| instance_bytes(record.life)),
             absent: is_awaited && is_away(state),
             witness: is_awaited && witness.is_some_and(|it| it.name.id() == id),
             decides_tie: false,

@@ -39,7 +39,7 @@ pub(crate) fn split(text: &str) -> (Option<&str>, String) {
 /// Moves the examples to the top and the notes to `--help`, also in the subcommands.
 fn with_examples_first(mut command: Command) -> Command {
     let text = command.get_after_long_help().or(command.get_after_help());
-    let text = text.map(ToString::to_string).unwrap_or_default();
+    let text = text.map_or_default(ToString::to_string);
     let (examples, notes) = split(&text);
 
     if let Some(examples) = examples {

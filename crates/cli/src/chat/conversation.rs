@@ -96,7 +96,7 @@ impl Conversation {
 
         // A later delivery may have overtaken the state.
         let wait = state.order_wait.as_ref().filter(|_| state.position >= self.last);
-        self.queue = wait.map(|wait| Queue::new(wait, &mut self.columns)).unwrap_or_default();
+        self.queue = wait.map_or_default(|wait| Queue::new(wait, &mut self.columns));
         self.sender = sanitize(&state.sender);
         self.set_stable(state.stable);
     }

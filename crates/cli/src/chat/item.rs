@@ -129,7 +129,7 @@ impl Columns {
         text: &str,
         width: usize,
     ) -> Vec<Line<'static>> {
-        let time = time.map(|time| time.to_string()).unwrap_or_default();
+        let time = time.map_or_default(|time| time.to_string());
         let margin = self.margin("…", "".into(), &time, self.name(sender));
         with_modifier(self.rows(margin, text, width), Modifier::DIM)
     }

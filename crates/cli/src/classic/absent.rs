@@ -85,7 +85,7 @@ impl StartWithout {
 
     /// The listed peers that have no link to this one.
     pub(crate) async fn absent(&self) -> Vec<Name> {
-        let ids = self.node.brief_status().await.founding.map(|it| it.absent).unwrap_or_default();
+        let ids = self.node.brief_status().await.founding.map_or_default(|it| it.absent);
         let names = self.peers.list.iter().map(|peer| &peer.name);
         names.filter(|name| ids.contains(&name.id())).cloned().collect()
     }

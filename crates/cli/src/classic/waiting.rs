@@ -101,8 +101,7 @@ impl Waiting {
 
         // Some terminals wrap a line that fills their last column.
         let width = terminal::columns().unwrap_or(DEFAULT_WIDTH) - 1;
-        let line =
-            wait.map(|wait| self.with_remarks(wait, console).line(width)).unwrap_or_default();
+        let line = wait.map_or_default(|wait| self.with_remarks(wait, console).line(width));
         self.age = if line == self.line { self.age.wrapping_add(1) } else { 0 };
         self.line = line;
 

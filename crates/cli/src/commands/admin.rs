@@ -64,7 +64,7 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
         let mut locks = Vec::<LockLine>::new();
         let mut silent = BTreeSet::new();
         let draining = loop {
-            let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
+            let after = Some(locks.last().map_or_default(|last| last.lock.clone()));
             let request = v1::LocksRequest { after, lock: lock.clone(), ..<_>::default() };
             let page = ask(agent, calls.locks(request)).await?;
             locks.extend(page.locks.into_iter().map(LockLine::from));
@@ -117,7 +117,8 @@ pub(super) async fn leave(
 pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
     with_agent(&call, Awaited::Change, async |agent, output| {
         let before = calls::status(agent).await?;
-        if let Some(member) = Some(&before.through).filter(|_| before.joins_other.is_some()) {
+        if before.joins_other.is_some() {
+            let member = &before.through;
             anyhow::ensure!(member.is_empty(), "this agent is an observer; run the command on {member}");
         }
         response(agent, agent.calls.clone().join(v1::JoinRequest {}).await)?;

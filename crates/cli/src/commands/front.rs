@@ -115,7 +115,7 @@ impl Messages {
             self.output.stop().request();
         }
         if self.has_any {
-            exit::finish(Ok(ExitCode::from(code)), &self.output, None).await?;
+            let _ = exit::finish(Ok(ExitCode::from(code)), &self.output, None).await?;
         }
         Ok(())
     }

@@ -53,7 +53,7 @@ pub(super) async fn run(Get { topic, exact, local, call }: Get) -> anyhow::Resul
 
 /// Writes the exact bytes, unless a person reads them.
 async fn print(value: &v1::Value, may_be_old: bool, output: &Output) {
-    let payload: Bytes = value.message.as_ref().map(|it| it.payload.clone()).unwrap_or_default();
+    let payload: Bytes = value.message.as_ref().map_or_default(|it| it.payload.clone());
 
     if output.is_human() && !std::io::stdout().is_terminal() {
         output.bytes(payload).await;

@@ -59,7 +59,7 @@ pub(super) fn job(args: &Lock) -> Result<Option<v1::Job>, Usage> {
         job.max_delay_ms = flags.max_delay.map(|delay| delay.as_millis() as u64);
     } else {
         job.every_ms = flags.every.unwrap_or_default().as_millis() as u64;
-        job.timezone = flags.zone().map(|(zone, _)| zone.name().to_string()).unwrap_or_default();
+        job.timezone = flags.zone().map_or_default(|(zone, _)| zone.name().to_string());
     }
     Ok(Some(job))
 }

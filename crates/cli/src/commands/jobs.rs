@@ -22,7 +22,7 @@ use std::process::ExitCode;
 pub(super) async fn run(
     Jobs { name, pause, resume, forget, display }: Jobs,
 ) -> anyhow::Result<ExitCode> {
-    let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
+    let name = name.as_ref().map_or_default(ToString::to_string);
 
     if pause || resume || forget {
         let patience = Patience::only_within(display.call.timeout);

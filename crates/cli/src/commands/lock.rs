@@ -184,7 +184,7 @@ fn report_failed_start(args: &Lock, error: io::Error, capture: &Capture, reporte
         _ if lacks_interpreter => Some(CHECK_INTERPRETER.into()),
         _ => shell_hint(command),
     };
-    let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
+    let remedy = remedy.map_or_default(|remedy| format!("; {remedy}"));
 
     let cause = error_text(&error.into());
     reporter.error(&format!("cannot run {}: {cause}{remedy}", program.display()));

@@ -51,7 +51,7 @@ pub(super) fn request(args: &Lock, reporter: Reporter) -> anyhow::Result<Request
         job: job_call::job(args)?,
         grace_ms: args.grace.map_or(0, |grace| grace.as_millis() as u64),
         ttl_ms: args.ttl.map_or(0, |ttl| ttl.as_millis() as u64),
-        note: args.note.as_ref().map(ToString::to_string).unwrap_or_default(),
+        note: args.note.as_ref().map_or_default(ToString::to_string),
         ..<_>::default()
     };
 

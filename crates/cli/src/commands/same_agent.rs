@@ -31,7 +31,7 @@ impl SameAgent {
             let keys =
                 [("group-key", group_key), ("ca", ca), ("cert", cert), ("cert-key", cert_key)];
             for (name, path) in keys {
-                variables.push((variable(name), path.as_deref().map(absolute).unwrap_or_default()));
+                variables.push((variable(name), path.as_deref().map_or_default(absolute)));
             }
         }
         Self(variables)

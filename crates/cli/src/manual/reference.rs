@@ -281,5 +281,5 @@ fn code(text: &str) -> String {
 }
 
 fn plain(text: Option<&StyledStr>) -> String {
-    text.map(ToString::to_string).unwrap_or_default()
+    text.map_or_default(ToString::to_string)
 }

@@ -48,7 +48,7 @@ impl Processes for Linux {
     }
 
     fn reap_orphans(&self, except: Option<Pid>) {
-        let children = own_entry().map(children_of).unwrap_or_default();
+        let children = own_entry().map_or_default(children_of);
         for adopted in children.into_iter().filter_map(id_of).filter(|id| Some(*id) != except) {
             // An error means that it was not a child of this process.
             let _ = waitpid(Some(adopted), WaitOptions::NOHANG);

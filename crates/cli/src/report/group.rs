@@ -107,7 +107,7 @@ impl HistoryLine {
         let Self { oldest_position, bytes, lacks_room } = self;
         let size = (bytes > 0).then(|| format!(", {} on disk", bytes_text(bytes)));
         let warning = if lacks_room { "; the disk is nearly full, so free some space" } else { "" };
-        let owner = member.map(|name| format!(" of {name}")).unwrap_or_default();
+        let owner = member.map_or_default(|name| format!(" of {name}"));
         format!(
             "history{owner}: from position {oldest_position}{}{warning}",
             size.unwrap_or_default()
@@ -229,7 +229,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
         lines.push(format!("the disk is full on {names}, so `send` fails; free some space there"));
     }
     if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
-        let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
+        let waited = waited_ms.map_or_default(|ms| format!(", {ms} ms"));
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
     if status.awaits_init {

@@ -61,7 +61,7 @@ pub(crate) enum UnlockReport {
 impl HoldLine {
     pub(super) fn describe(&self, verb: &str) -> String {
         let lock = escape(&self.lock);
-        let slot = self.slot.map(|slot| format!("permit {slot}, ")).unwrap_or_default();
+        let slot = self.slot.map_or_default(|slot| format!("permit {slot}, "));
         let ttl = lasting(self.ttl_ms);
         format!("{verb} the lock {lock} for {ttl} ({slot}fencing token {})", self.fence)
     }
@@ -141,7 +141,7 @@ fn describe_broken(lock: &str, holders: &[HolderLine], unreachable: &[HolderLine
 fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let name = escape(lock);
     let machine = escape(holder.machine());
-    let when = holder.expires_ms.map(|ms| format!(" in {}", lasting(ms))).unwrap_or_default();
+    let when = holder.expires_ms.map_or_default(|ms| format!(" in {}", lasting(ms)));
 
     let state = if holder.detached {
         format!("the detached lock of {machine} cannot be renewed, and expires{when}")

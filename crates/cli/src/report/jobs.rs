@@ -85,8 +85,7 @@ impl RunLine {
         let due = due(*next_due_ms);
 
         let advice = "If this is another job, give it its own name with --job; otherwise use the same flags everywhere";
-        let mismatch =
-            mismatch.as_ref().map(|text| format!(". But {text}. {advice}")).unwrap_or_default();
+        let mismatch = mismatch.as_ref().map_or_default(|text| format!(". But {text}. {advice}"));
         escape(&format!(
             "skipped {job}: {machine} ran it {when} (exit code 0 after {took}); it is due again {due}{mismatch}"
         ))

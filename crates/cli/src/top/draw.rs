@@ -219,7 +219,7 @@ fn machines(Page { snapshot, labels, .. }: &Page) -> Table {
             Role::Observer => "observer",
             Role::Outside => "not a member",
         };
-        let address = node.address.as_deref().map(sanitize).unwrap_or_default();
+        let address = node.address.as_deref().map_or_default(sanitize);
         let locks = list(held.get(node.name.as_str()).into_iter().flatten().copied());
 
         [sanitize(labels.of(&node.name)).into(), state, role.into(), address.into(), locks.into()]

@@ -87,7 +87,7 @@ impl Cursor {
             instance: instance_bytes(*instance),
             bounds: ranges.iter().flat_map(|range| [range.start, range.end]).collect(),
         });
-        let horizon = self.horizon.map(instance_bytes).unwrap_or_default();
+        let horizon = self.horizon.map_or_default(instance_bytes);
         let values = self.values.iter().flat_map(|(topic, version)| to_words(*topic, *version));
         let copies = self.copies.iter().flat_map(|(instance, first)| to_words(*first, instance.0));
 

@@ -18,7 +18,7 @@ impl Bootstrap {
     pub(super) fn on_start(&mut self, record: Option<Record>, cx: &mut Cx<'_>) {
         // A node that has given way only joins (V12).
         self.leaving = record.as_ref().is_some_and(Record::gave_way);
-        self.earlier = record.map(|record| record.lives).unwrap_or_default();
+        self.earlier = record.map_or_default(|record| record.lives);
 
         // A node that has asked to join a group returns there, and starts none alone (V8).
         let was_joining = self.starts_alone() && !self.earlier.is_empty();

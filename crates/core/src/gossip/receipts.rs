@@ -116,7 +116,7 @@ impl Receipts {
     /// The neighbours to ask. In a joined network, these get the rumors from this node itself. At any other one, the
     /// request would overtake them, and cause a needless repair.
     fn recipients(&self, membership: Option<&mut Membership>, shared: &Shared) -> Vec<NodeId> {
-        let delegates = membership.map(|it| it.delegates(0, &shared.neighbors)).unwrap_or_default();
+        let delegates = membership.map_or_default(|it| it.delegates(0, &shared.neighbors));
         let delegates = delegates.iter().flat_map(|it| it.to.iter().copied());
 
         let mut peers: Vec<NodeId> = delegates.collect();

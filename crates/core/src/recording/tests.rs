@@ -209,7 +209,7 @@ proptest! {
 
     #[test]
     fn garbage_is_refused(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
-        prop_assert_eq!(read(&garbage).map(|read| read.0.len()).unwrap_or_default(), 0);
+        prop_assert_eq!(read(&garbage).map_or_default(|read| read.0.len()), 0);
 
         // After a valid header, garbage causes an error at most.
         let (mut bytes, ..) = record(&vec![]);

@@ -220,7 +220,7 @@ impl Group {
     /// Tells the view change how far the total order is. The others wait until a newcomer has
     /// caught up (V4).
     fn report_pace(&mut self, cx: &mut Cx<'_>) {
-        let pace = self.order.as_ref().map(|order| order.machine.pace()).unwrap_or_default();
+        let pace = self.order.as_ref().map_or_default(|order| order.machine.pace());
         self.change.command(change::Command::Pace(pace), cx);
     }
 

@@ -207,7 +207,7 @@ fn parse_name(value: &RawValue) -> Parsed<'_, Name> {
 
     Name::new(&text).map_err(|error| {
         let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
-        let hint = Name::new(&fixed).map(|name| format!("; write \"{name}\"")).unwrap_or_default();
+        let hint = Name::new(&fixed).map_or_default(|name| format!("; write \"{name}\""));
         wrong(value, format!("{error}{hint}"))
     })
 }

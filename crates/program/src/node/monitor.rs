@@ -368,7 +368,7 @@ impl Monitor {
 
     /// Returns a copy of the timer for [`Monitor::check_fleet`].
     pub(super) fn fleet_timer(&self) -> Timer {
-        self.fleet.as_ref().map(|fleet| fleet.timer.clone()).unwrap_or_default()
+        self.fleet.as_ref().map_or_default(|fleet| fleet.timer.clone())
     }
 
     /// Shows the observers that are down.

@@ -105,7 +105,7 @@ impl Executor {
         self.labels.extend(self.data_dir.take_labels());
 
         // The start may already save another roster.
-        let others = self.data_dir.roster().map(|it| it.others.clone()).unwrap_or_default();
+        let others = self.data_dir.roster().map_or_default(|it| it.others.clone());
         self.input(Input::Start(saved.map(Box::new)));
         for (name, address) in others {
             self.command(Command::Gossip(gossip::Command::Remember { name, address }));
@@ -135,7 +135,7 @@ impl Executor {
         }
 
         if self.shared.services.values {
-            let saved = self.data_dir.values().map(ValueFile::take_saved).unwrap_or_default();
+            let saved = self.data_dir.values().map_or_default(ValueFile::take_saved);
             self.command(Command::Values(values::Command::Load(saved.values)));
             if let Some(batch) = saved.batch {
                 self.command(Command::Values(values::Command::Restore(batch)));

@@ -87,7 +87,7 @@ impl RequestHandler {
 
     /// Sends a message, and as many of the following ones as fit into this batch and the window.
     pub(super) fn on_sends(&mut self, first: Submit, executor: &mut Executor) {
-        let mut room = executor.stack().order().map(multicast::Multicast::room).unwrap_or_default();
+        let mut room = executor.stack().order().map_or_default(multicast::Multicast::room);
         let mut sends = Vec::with_capacity(1 + self.incoming.sends.taken());
         let mut next = Some(first);
 

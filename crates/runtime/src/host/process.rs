@@ -49,10 +49,11 @@ pub fn signals(kind: SignalKind) -> io::Result<BoxStream<'static, ()>> {
 /// Ends this process without running destructors.
 #[allow(clippy::unused_async, reason = "a simulated process waits for its end")]
 pub async fn exit(code: i32) -> Infallible {
-    return_if_simulated!(process => {
+    #[cfg(feature = "simulated")]
+    if let Some(process) = super::simulated::current() {
         process.exit(code);
-        std::future::pending().await
-    });
+        std::future::pending::<()>().await;
+    }
     std::process::exit(code)
 }
 

@@ -45,7 +45,7 @@ impl Connector {
         loop {
             // The dialer keeps the sender.
             if has_incoming.wait_for(|has_incoming| !has_incoming).await.is_err() {
-                return pending().await;
+                pending::<()>().await;
             }
 
             let dial_back =

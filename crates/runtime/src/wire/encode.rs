@@ -368,7 +368,7 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
         sequence: rumor.sequence,
         hops: rumor.hops,
         content: Some(content),
-        topic: topic.map(from_topic).unwrap_or_default(),
+        topic: topic.map_or_default(from_topic),
         stamp: topic.and_then(from_stamp),
     }
 }

@@ -503,7 +503,8 @@ impl Header {
         let len = message.encoded_len();
         self.key_len(number, len);
 
-        message.encode_raw(&mut &mut self.bytes[self.len..]);
+        let mut rest = &mut self.bytes[self.len..];
+        message.encode_raw(&mut rest);
         self.len += len;
     }
 

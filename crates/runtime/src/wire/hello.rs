@@ -77,7 +77,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         release: hello.version.release.clone(),
         name: hello.name.to_string(),
         life: from_instance(hello.instance),
-        callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
+        callee: hello.callee.as_ref().map_or_default(Name::to_string),
         listen: hello.listen.clone(),
         group: hello.group.map(|group| v1::Group {
             run: group.run,

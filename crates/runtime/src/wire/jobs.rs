@@ -84,11 +84,11 @@ fn from_attempt(attempt: &Attempt) -> v1::JobAttempt {
 
     v1::JobAttempt {
         run: Some(from_run(&attempt.run)),
-        lock: attempt.lock.as_ref().map(ToString::to_string).unwrap_or_default(),
+        lock: attempt.lock.as_ref().map_or_default(ToString::to_string),
         slot: attempt.slot.as_ref().map(from_slot),
         is_out_of_turn: attempt.is_out_of_turn,
         is_broken: attempt.is_broken,
-        leftover: attempt.leftover.as_ref().map(ToString::to_string).unwrap_or_default(),
+        leftover: attempt.leftover.as_ref().map_or_default(ToString::to_string),
         waited_ms: attempt.waited_ms,
         failure: attempt.failure.as_ref().map(from_failure),
     }

@@ -43,7 +43,7 @@ pub(super) fn is_known(label: &v1::Label) -> bool {
 
 pub(super) fn from_label(label: &Label) -> v1::Label {
     let MessageKey { time, sequence, sender, incarnation } = label.message;
-    let origin = label.facts.origin.as_ref().map(Name::to_string).unwrap_or_default();
+    let origin = label.facts.origin.as_ref().map_or_default(Name::to_string);
     let id = label.facts.id.map(from_id);
     v1::Label { time, sender: sender.raw(), incarnation, sequence, origin, id }
 }

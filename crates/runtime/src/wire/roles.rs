@@ -87,7 +87,7 @@ fn from_voter(voter: &Voter) -> v1::Voter {
     v1::Voter {
         name: voter.name.to_string(),
         instance: from_instance(voter.instance),
-        zone: voter.zone.as_ref().map(Name::to_string).unwrap_or_default(),
+        zone: voter.zone.as_ref().map_or_default(Name::to_string),
     }
 }
 

@@ -137,7 +137,7 @@ impl OnSchedule {
     }
 
     fn on_answer(&mut self, who: Instance, ticket: Ticket, answer: &Answer) -> Checked {
-        let members = self.views.get(&who).map(|view| view.members.to_vec()).unwrap_or_default();
+        let members = self.views.get(&who).map_or_default(|view| view.members.to_vec());
 
         match (self.open.remove(&(who, ticket)), answer) {
             (Some(Open::Change(entry)), Answer::Recorded) => {

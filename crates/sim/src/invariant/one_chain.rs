@@ -89,7 +89,7 @@ impl OneChain {
                 Err(format!("view {number} begins at {position}, {before:?} at {base}"))
             }
             Some((before, ..)) if loss => {
-                let absent = self.values.get(&before.number).map(Absent::of).unwrap_or_default();
+                let absent = self.values.get(&before.number).map_or_default(Absent::of);
                 expect_new_incarnations(before, absent.witness().map(|it| it.name.id()), view)
             }
             Some((before, base, _)) => self.expect_succession((before, *base), view, facts),

@@ -264,7 +264,7 @@ impl State {
             missing: missing.iter().map(&name).collect(),
             peers: status.peers.iter().map(|(id, state)| (name(id), (*state).into())).collect(),
             observers: Vec::new(),
-            locks: status.lock.map(|lock| locks(lock, &name)).unwrap_or_default(),
+            locks: status.lock.map_or_default(|lock| locks(lock, &name)),
             order: status.order.map(|status| order(&status, &name)),
             gossip: status.gossip.map(|gossip| Gossip {
                 neighbors: gossip.neighbors.iter().map(|(id, tree)| (name(id), *tree)).collect(),

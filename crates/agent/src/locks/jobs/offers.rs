@@ -143,7 +143,7 @@ impl Crontab<'_> {
         let known = self.node.read_job(line.name.clone()).await?;
         let warning = request.follow(known.as_deref()).unwrap_or_default();
         let current = request.current();
-        let timezone = current.schedule().map(|it| it.zone.to_string()).unwrap_or_default();
+        let timezone = current.schedule().map_or_default(|it| it.zone.to_string());
 
         let notice = Notice::new(current, line.lock.clone(), self.now_ms);
         let (is_due, refusal) = match self.node.announce_job(notice).await {

@@ -29,7 +29,7 @@ impl JobRequest {
     /// Validates a call that has its machine and time. Fills in its zone, and removes what must not leave this machine.
     pub(super) fn new(job: &mut v1::Job, lock: &LockName) -> Result<Self, String> {
         if job.timezone.is_empty() {
-            job.timezone = Zone::local().map(|zone| zone.name().to_string()).unwrap_or_default();
+            job.timezone = Zone::local().map_or_default(|zone| zone.name().to_string());
             job.timezone_origin = Origin::Machine.into();
         }
 

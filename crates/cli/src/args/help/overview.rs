@@ -58,7 +58,7 @@ fn list(root: &Command, groups: &[Group]) -> String {
 }
 
 fn entry(command: &Command) -> String {
-    let mut about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    let mut about = command.get_about().map_or_default(ToString::to_string);
     for alias in command.get_visible_aliases() {
         let _ = write!(about, " [alias: {alias}]");
     }

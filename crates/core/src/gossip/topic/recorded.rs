@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 impl Serialize for Topic {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let stamp = self.stamp().map(write_stamp).unwrap_or_default();
+        let stamp = self.stamp().map_or_default(write_stamp);
         let ends: Vec<_> = self.ends().iter().map(|end| format!("\t{end}")).collect();
         to.serialize_str(&[self.as_str(), &stamp, &ends.concat()].concat())
     }

@@ -256,7 +256,7 @@ impl Values {
         member.committed = member.accepted;
 
         let batch = self.sequence.batch.as_ref().filter(|it| it.round == member.last_round());
-        for value in batch.map(|it| it.values.clone()).unwrap_or_default() {
+        for value in batch.map_or_default(|it| it.values.clone()) {
             self.merge(value, cx);
         }
         self.sequence.requests.report(cx);

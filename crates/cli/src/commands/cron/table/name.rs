@@ -37,7 +37,7 @@ pub(super) fn derive(schedule: &str, rest: &str, lock: Option<&LockName>) -> Loc
 
     // Blanks that align the lines of a file do not count.
     let words: Vec<&str> = rest.split_ascii_whitespace().collect();
-    let lock = lock.map(|lock| format!("\n{lock}")).unwrap_or_default();
+    let lock = lock.map_or_default(|lock| format!("\n{lock}"));
     let checksum = hash64(format!("{schedule}\n{}{lock}", words.join(" ")).as_bytes()) >> 32;
 
     LockName::new(&format!("{program}-{checksum:08x}")).expect("a short and printable name")
