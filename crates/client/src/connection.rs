@@ -1,6 +1,9 @@
 //! Connects to an agent.
 
+mod answer;
+
 pub use crate::explanation::{Misconfigured, NoAgent, Unsupported};
+pub use answer::Answer;
 
 use crate::{
     Credentials,
@@ -444,7 +447,7 @@ pub struct Connection {
 }
 
 impl Service<http::Request<Body>> for Connection {
-    type Response = http::Response<hyper::body::Incoming>;
+    type Response = http::Response<Answer<hyper::body::Incoming>>;
     type Error = StdError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, StdError>> + Send>>;
 
@@ -459,7 +462,7 @@ impl Service<http::Request<Body>> for Connection {
         Box::pin(async move {
             let answer = answer.await?;
             protocol::check_answer(answer.headers())?;
-            Ok(answer)
+            Ok(answer.map(Answer))
         })
     }
 }

@@ -218,7 +218,10 @@ mod tests {
     use super::{super::budget::IDLE_MAX, *};
     use futures_util::TryStreamExt as _;
     use http::StatusCode;
-    use roundelay_client::api::{Failure, v1};
+    use roundelay_client::{
+        api::{Failure, v1},
+        connection::Answer,
+    };
     use tokio::time::{Instant, sleep};
 
     const LARGE: usize = 4 * SMALL_BYTES;
@@ -230,7 +233,7 @@ mod tests {
     fn client(budget: &Budget, items: Vec<Result<v1::Rumor, Status>>) -> Streaming<v1::Rumor> {
         let body = body(stream::iter(items).boxed(), budget.clone());
         let decoder = Codec::<(), v1::Rumor>::default().decoder();
-        Streaming::new_response(decoder, body, StatusCode::OK, None, None)
+        Streaming::new_response(decoder, Answer(body), StatusCode::OK, None, None)
     }
 
     /// Returns a client that has read one small message, and has not begun the large one after it.
