@@ -6,7 +6,7 @@ mod open_group;
 mod replicated_map;
 
 use std::{
-    env, fs,
+    fs,
     io::{BufRead, BufReader, Write},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -19,9 +19,10 @@ const SOON: Duration = Duration::from_mins(1);
 
 /// Returns the program of an example, and builds it if `cargo test` has not.
 fn example(name: &str) -> PathBuf {
-    let test = env::current_exe().unwrap();
-    let profile = test.parent().and_then(Path::parent).unwrap();
-    let program = profile.join("examples").join(name);
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
+    let (profile, dir) =
+        if cfg!(debug_assertions) { ("test", "debug") } else { ("release", "release") };
+    let program = target.join(dir).join("examples").join(name);
 
     let sources = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built = fs::metadata(&program).and_then(|file| file.modified()).ok();
@@ -30,10 +31,10 @@ fn example(name: &str) -> PathBuf {
         let mut cargo = Command::new(env!("CARGO"));
         // With the whole workspace, the dependencies have the same features as for the tests.
         cargo.args(["build", "--locked", "--workspace", "--example", name]);
-        cargo.arg("--target-dir").arg(profile.parent().unwrap());
+        cargo.arg("--target-dir").arg(target);
         // The Makefile sets this for the test programs. Build scripts react to it, so all would be rebuilt.
         cargo.env_remove("RUSTC_BOOTSTRAP");
-        cargo.args(["--profile", if profile.ends_with("release") { "release" } else { "test" }]);
+        cargo.args(["--profile", profile]);
 
         assert!(cargo.current_dir(sources).status().unwrap().success());
     }
