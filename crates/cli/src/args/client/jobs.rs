@@ -118,7 +118,7 @@ impl JobFlags {
 #[command(after_help = "\
 Examples:
   roundelay jobs
-  roundelay jobs nightly               its last runs, missed ones, and kept output
+  roundelay jobs nightly               its runs, missed ones, and kept output
   roundelay jobs nightly --pause       skip all runs until --resume
   roundelay jobs nightly --forget      retire the job
 
