@@ -51,3 +51,20 @@ fn waiting_observer_leaves_a_member_of_the_minority() {
         fleet.join(waiter);
     });
 }
+
+#[test]
+fn late_goodbye_does_not_shut_out_the_restarted_agent() {
+    // After one of these times, a new connection is open before the old one has delivered its goodbye.
+    for seconds in 10..=14 {
+        on_fleet(Setup::of(4), |fleet| {
+            fleet.cut_link(1, 3);
+            fleet.stop(&[1]);
+            fleet.start(1);
+            fleet.wait(secs(seconds));
+            fleet.heal();
+
+            fleet.wait(secs(40));
+            assert!(fleet.doctor(1).unwrap().is_empty());
+        });
+    }
+}

@@ -121,6 +121,11 @@ impl Links {
         self.peers.get(&id)?.address()
     }
 
+    /// Returns whether this node sends to another instance of a peer than the one from which it receives.
+    pub(crate) fn has_two_instances(&self, id: NodeId) -> bool {
+        self.peers.get(&id).is_some_and(Peer::has_two_instances)
+    }
+
     /// Joins a network through one of these addresses.
     pub(crate) fn join(&mut self, addresses: Vec<String>) {
         self.seeds = addresses;

@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_core::{
-    Input, Name, NodeId, gossip, roles,
+    Input, Name, NodeId, detector, gossip, roles,
     stack::{Command, Message},
 };
 use std::{io, sync::Arc, task::Poll};
@@ -136,6 +136,10 @@ impl Peers {
         for bytes in wire::messages(frame) {
             let join = |part| executor.links().add_part(from, link, part);
             match wire::decode(bytes?, &mut self.cache, join)? {
+                // The core takes a goodbye for the end of the outgoing link. Suppose that the peer has restarted during a
+                // partition, and that link already leads to its new instance. No new link would ever correct the core.
+                Decoded::Message(Message::Detector(detector::Message::Goodbye))
+                    if executor.links().has_two_instances(from) => {}
                 Decoded::Message(message) => {
                     self.learn_departed(&message);
                     self.shared.retired.on_message(&message, executor.stack());

@@ -85,6 +85,12 @@ impl Peer {
         !self.is_wanted() && self.outgoing.is_none() && self.incoming.is_none()
     }
 
+    /// Returns whether the two links lead to different instances of the peer.
+    pub(super) fn has_two_instances(&self) -> bool {
+        let links = self.incoming.as_ref().zip(self.outgoing.as_ref());
+        links.is_some_and(|(incoming, outgoing)| incoming.instance != outgoing.instance())
+    }
+
     pub(super) fn sends_through(&self, outbox: &Arc<Outbox>) -> bool {
         self.outgoing.as_ref().is_some_and(|outgoing| Arc::ptr_eq(outgoing.outbox(), outbox))
     }
