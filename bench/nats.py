@@ -114,7 +114,12 @@ def replay(trial: Trial, count: int, parts: Iterable[list[bytes]]) -> float:
     writer = Connection(trial, ports[0], b"ack")
     for part in parts:
         writer.send(b"".join(_message(b"s ack", line) for line in part))
-        verify(b"error" not in writer.receive(b"}\r\n", len(part)), "a line is not confirmed")
+        confirmations = writer.receive(b"}\r\n", len(part))
+        verify(b"error" not in confirmations, "a line is not confirmed")
+
+    # The stream begins with the messages that have shown it to be ready. The reader's replica may lag.
+    total = json.loads(confirmations.splitlines()[-1])["seq"]
+    verify(total >= count, "a line is missing")
 
     # This is the fastest kind of consumer, which the clients of NATS call ordered.
     config = {"durable_name": "r", "ack_policy": "none", "num_replicas": 1, "mem_storage": True}
@@ -123,10 +128,6 @@ def replay(trial: Trial, count: int, parts: Iterable[list[bytes]]) -> float:
     reader.send(_message(b"$JS.API.CONSUMER.DURABLE.CREATE.s.r lines", create))
     answer = reader.receive(b"}\r\n", 1)
     verify(b"error" not in answer, f"the consumer is refused: {answer!r}")
-
-    # The stream begins with the messages that have shown it to be ready.
-    total = json.loads(answer.splitlines()[-1])["num_pending"]
-    verify(total >= count, "a line is missing")
     pull = b"$JS.API.CONSUMER.MSG.NEXT.s.r lines"
 
     began = time.perf_counter()
