@@ -1,7 +1,7 @@
-//! Keeps the error with which an agent ends a call in the middle of a message.
+//! Reports the agent's error if a call ends in the middle of a message.
 //!
-//! The agent does that to a reader that has stalled. The gRPC library would report only the incomplete message, which
-//! looks like a lost connection.
+//! The agent ends a call that way when its reader has stalled. The gRPC library would report only the incomplete
+//! message, which looks like a lost connection.
 
 use hyper::body::{Body, Frame};
 use std::{

@@ -121,7 +121,7 @@ impl Links {
         self.peers.get(&id)?.address()
     }
 
-    /// Returns whether this node sends to another instance of a peer than the one from which it receives.
+    /// Returns whether the incoming and the outgoing link of a peer lead to different instances.
     pub(crate) fn has_two_instances(&self, id: NodeId) -> bool {
         self.peers.get(&id).is_some_and(Peer::has_two_instances)
     }
