@@ -68,28 +68,27 @@ pub(crate) struct Mismatches(Mutex<BTreeMap<Name, Entry>>);
 struct Entry {
     mismatch: Mismatch,
     last_refusal: Instant,
-    /// Whether that node has called this one as a member of its group.
-    expects_this_node: bool,
+    /// Whether that node has called this one, and is in a group.
+    has_group: bool,
 }
 
 impl Mismatches {
     /// Notes a refusal in either direction. Returns whether the node is listed now.
-    pub(crate) fn note(&self, mismatch: &Mismatch, expects_this_node: bool) -> bool {
+    pub(crate) fn note(&self, mismatch: &Mismatch, has_group: bool) -> bool {
         let mut entries = self.recent();
         let earlier = entries.remove(&mismatch.name);
-        let expects_this_node = expects_this_node || earlier.is_some_and(|it| it.expects_this_node);
+        let has_group = has_group || earlier.is_some_and(|it| it.has_group);
 
         // A crowd of observers must not hide a member.
         if entries.len() >= LISTED_MAX {
-            let other = entries.iter().find(|(_, entry)| !entry.expects_this_node);
-            let Some((name, _)) = other.filter(|_| expects_this_node) else { return false };
+            let other = entries.iter().find(|(_, entry)| !entry.has_group);
+            let Some((name, _)) = other.filter(|_| has_group) else { return false };
 
             let name = name.clone();
             entries.remove(&name);
         }
 
-        let entry =
-            Entry { mismatch: mismatch.clone(), last_refusal: Instant::now(), expects_this_node };
+        let entry = Entry { mismatch: mismatch.clone(), last_refusal: Instant::now(), has_group };
         entries.insert(mismatch.name.clone(), entry);
         true
     }
@@ -99,10 +98,10 @@ impl Mismatches {
         lock(&self.0).remove(name);
     }
 
-    /// Returns a node that takes this one for a member of its group.
-    pub(crate) fn expecting_member(&self) -> Option<Mismatch> {
+    /// Returns a node that is in a group, and has called this one.
+    pub(crate) fn caller_with_group(&self) -> Option<Mismatch> {
         let entries = self.recent();
-        entries.values().find(|entry| entry.expects_this_node).map(|entry| entry.mismatch.clone())
+        entries.values().find(|entry| entry.has_group).map(|entry| entry.mismatch.clone())
     }
 
     fn list(&self) -> Vec<Mismatch> {
@@ -144,7 +143,7 @@ mod tests {
         mismatches.note(&mismatch("a"), false);
         sleep(RUNNING_TIME / 2).await;
         assert_eq!(mismatches.list(), [mismatch("a")]);
-        assert_eq!(mismatches.expecting_member(), Some(mismatch("a")));
+        assert_eq!(mismatches.caller_with_group(), Some(mismatch("a")));
 
         mismatches.clear(&name("a"));
         assert_eq!(mismatches.list(), []);
@@ -159,7 +158,7 @@ mod tests {
         }
 
         assert!(mismatches.note(&mismatch("member"), true));
-        assert_eq!(mismatches.expecting_member(), Some(mismatch("member")));
+        assert_eq!(mismatches.caller_with_group(), Some(mismatch("member")));
         assert_eq!(mismatches.list().len(), LISTED_MAX);
     }
 }

@@ -251,9 +251,10 @@ impl Admission {
     }
 
     /// Notes a caller with another protocol. Returns whether it is listed now.
+    ///
+    /// Its group counts whether it calls a former member or a join address. Either call can come first.
     pub(crate) fn note_mismatch(&self, hello: &Hello, mismatch: &Mismatch) -> bool {
-        let expects_this_node = hello.group.is_some() && expected_member(hello).is_some();
-        self.mismatches.note(mismatch, expects_this_node)
+        self.mismatches.note(mismatch, hello.group.is_some())
     }
 
     /// Returns why there may be no link with a node of this origin in either direction, if both know no group, and
@@ -266,7 +267,7 @@ impl Admission {
             return None;
         }
 
-        let mismatch = self.mismatches.expecting_member()?;
+        let mismatch = self.mismatches.caller_with_group()?;
         Some(format!("no new group is created while {} is in one: {mismatch}", mismatch.name()))
     }
 
@@ -360,7 +361,7 @@ fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::name;
+    use crate::{testing::name, wire::Version};
     use std::net::Ipv4Addr;
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
@@ -422,6 +423,21 @@ mod tests {
 
         admission.note_call(a.id(), Call { instance: InstanceId(2), source: HERE });
         assert_eq!(admission.refuses_answer(&a, InstanceId(2)), None);
+    }
+
+    #[tokio::test]
+    async fn any_call_from_a_group_with_another_protocol_holds_back_a_new_one() {
+        let version = Version { protocol: 2, release: "0.1".into() };
+        let mismatch = Mismatch::new(name("b"), name("a"), version);
+        let group = GroupId { run: 7, lineage: 0 };
+
+        for (callee, group) in [(Some("b"), Some(group)), (None, Some(group)), (None, None)] {
+            let admission = Admission::default();
+            lock(&admission.state).wants_group = true;
+
+            admission.note_mismatch(&hello(1, callee, group), &mismatch);
+            assert_eq!(admission.awaits_upgrade(0).is_some(), group.is_some(), "{callee:?}");
+        }
     }
 
     #[test]
