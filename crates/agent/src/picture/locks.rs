@@ -254,6 +254,18 @@ mod tests {
     }
 
     #[test]
+    fn silent_member_is_named_and_may_have_any_lock() {
+        let status = v1::StatusResponse { view: 1, quorum: true, ..<_>::default() };
+        let silent = vec!["web2".into()];
+        let answer = v1::LocksResponse { locks: vec![idle("a")], silent, ..<_>::default() };
+
+        let Locks { list, notes, .. } =
+            describe(answer, 1, &status, &History::default(), &Labels::default());
+        assert_eq!(notes, ["no answer from web2; holders and waiters there may be missing"]);
+        assert_eq!(list[0].state, State::Unknown);
+    }
+
+    #[test]
     fn no_lock_is_free_without_a_majority() {
         assert_eq!(described(vec![idle("a")], true).list[0].state, State::Free);
         assert_eq!(described(vec![idle("a")], false).list[0].state, State::Unknown);

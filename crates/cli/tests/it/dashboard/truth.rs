@@ -207,7 +207,8 @@ fn suspended_holder(page: &mut Page) {
     page.see("ring", "web2 has the lock backup.");
 
     group[1].signal("STOP");
-    page.see("ring", "no answer from web2");
+    // The page misses its answer only until the group removes it, which can happen between two readings.
+    page.browser.wait("return /no answer from web2|web2 is gone/.test(document.body.innerText)");
     assert_ne!(holder.exit_code(), Some(0));
     wait_until("the end of the hold", || !group.run(0, "locks").stdout.contains("held by"));
 
