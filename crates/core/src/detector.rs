@@ -2,8 +2,9 @@
 //!
 //! A peer is `Down` when its link closes, `Suspect` when it is silent for longer than a time-out that
 //! adapts to its usual intervals, and `Left` after it has said goodbye. The detector may be wrong, so
-//! safety does not depend on it.
+//! safety does not depend on it. `lateness.rs` tells whether this node is the one that delays the others.
 
+mod lateness;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::{ops::Range, time::Duration};
+use lateness::Ticks;
 
 /// Above this number, peers without a link are forgotten.
 const PEERS_MAX: usize = 4096;
@@ -118,6 +120,8 @@ pub struct Detector {
     due: Time,
     /// The heartbeats that exempt peers get.
     probe_beats: Range<u64>,
+    ticks: Ticks,
+    varies_ticks: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -137,12 +141,21 @@ struct Peer {
     beat: Option<(u32, Time)>,
     /// The shortest recent round trip, in microseconds.
     round_trip: Option<u32>,
+    /// The last time when one of its heartbeats was delayed or missing.
+    delayed_at: Option<Time>,
 }
 
 impl Detector {
     /// A detector without peers.
     pub fn new(config: Config) -> Self {
-        Self { config, peers: BTreeMap::new(), due: Time::ZERO, probe_beats: PROBE_BEATS }
+        Self {
+            config,
+            peers: BTreeMap::new(),
+            due: Time::ZERO,
+            probe_beats: PROBE_BEATS,
+            ticks: Ticks::default(),
+            varies_ticks: false,
+        }
     }
 
     /// The known peers and their states.
@@ -162,8 +175,9 @@ impl Detector {
 
     /// Whether a peer is not up, or has missed a heartbeat. The latter shows long before the peer is suspected.
     pub(crate) fn is_overdue(&self, id: NodeId, now: Time) -> bool {
-        let is_late = |heard| now.since(heard) > self.config.heartbeat * 3 / 2;
-        self.state(id) != Some(State::Up) || self.heard(id).is_some_and(is_late)
+        self.peers.get(&id).is_none_or(|peer| {
+            peer.state != State::Up || peer.has_missed(self.config.heartbeat, now)
+        })
     }
 
     /// Whether the heartbeats of this node are so late that its peers may suspect it.
@@ -233,6 +247,7 @@ impl Detector {
 
         peer.beat = if beat.sent == 0 { None } else { Some((beat.sent, now)) };
         if let Some(sample) = beat.round_trip(now) {
+            peer.check_round_trip(sample, now);
             peer.add_round_trip(sample);
         }
     }
@@ -282,6 +297,7 @@ impl Detector {
     fn on_tick(&mut self, cx: &mut Context<'_, Self>) {
         let now = cx.now();
         let suspended = now.since(self.due);
+        self.ticks.add(suspended);
 
         for (id, peer) in &mut self.peers {
             if !peer.needs_heartbeat(now, self.config.heartbeat, &self.probe_beats) {
@@ -291,7 +307,14 @@ impl Detector {
 
             // If this node was suspended, it received nothing. That time does not count as silence.
             peer.heard = peer.heard.map(|heard| now.min(heard + suspended));
-            if !peer.is_exempt && peer.is_silent(now, self.config.suspect_min) {
+            if peer.is_exempt {
+                continue;
+            }
+
+            if peer.has_missed(self.config.heartbeat, now) {
+                peer.delayed_at = Some(now);
+            }
+            if peer.is_silent(now, self.config.suspect_min) {
                 set_state(*id, peer, State::Suspect, cx);
             }
         }
@@ -300,8 +323,9 @@ impl Detector {
     }
 
     fn set_tick_timer(&mut self, cx: &mut Context<'_, Self>) {
-        self.due = cx.now() + self.config.heartbeat;
-        cx.set_timer(Timer::Tick, self.config.heartbeat);
+        let interval = self.tick_interval(cx);
+        self.due = cx.now() + interval;
+        cx.set_timer(Timer::Tick, interval);
     }
 
     fn on_leave(&mut self, cx: &mut Context<'_, Self>) {
@@ -357,6 +381,7 @@ impl Peer {
             deviation: gap / 4,
             beat: None,
             round_trip: None,
+            delayed_at: None,
         }
     }
 
@@ -393,6 +418,11 @@ impl Peer {
             }
             None => Beat { sent, answers: 0, kept: 0 },
         }
+    }
+
+    /// Returns whether the peer has missed a heartbeat.
+    fn has_missed(&self, heartbeat: Duration, now: Time) -> bool {
+        self.heard.is_some_and(|heard| now.since(heard) > heartbeat * 3 / 2)
     }
 
     /// Returns whether the peer has been silent for longer than its time-out.

@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | `member.rs`: messages within a view | `queue`, `stream`, `window` |
 //! | `clocks.rs`: clocks and acknowledgements | `receipts`, `acks` |
+//! | `lead.rs`: the clock of a late member | |
 //! | `losses.rs`: requests and repetitions | `resend`, `timeout`, `transfers` |
 //! | `pace.rs`: slow members | `slow` |
 //! | `views.rs`: from view to view | `gather`, `cut` |
@@ -29,6 +30,7 @@ mod history;
 mod invariants;
 mod joining;
 mod journal;
+mod lead;
 mod losses;
 mod machine;
 mod member;
@@ -54,7 +56,7 @@ mod window;
 
 pub use block::Block;
 pub use state::Multicast;
-pub(crate) use types::lead_max;
+pub(crate) use types::ahead_max;
 pub use types::{
     Body, Command, Config, Cut, DELIVERY_OVERHEAD, Delivery, Event, HeadWait, Holder, Line,
     LogEntry, Message, Pace, PendingSend, Refusal, Report, SNAPSHOT_BYTES_MAX, Status, Ticket,

@@ -116,7 +116,7 @@ mutations! {
     UpWithoutLink,
 }
 
-/// A rule about stops, restarts, the witness and values that can be left out.
+/// A rule about stops, restarts, the witness, values and late members that can be left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum RestartMutation {
@@ -156,4 +156,10 @@ pub enum RestartMutation {
     AnswersCutAtOnce,
     /// K14: the first member that accepts a batch of values commits it.
     EarlyValueCommit,
+    /// T13: a late member sends a message with a time that it has promised not to use.
+    SendsBelowLead,
+    /// T13: a late member leads although an own message waits for the disk.
+    LeadsPastUnsent,
+    /// V16: a late member does not tell the others.
+    HidesLateness,
 }

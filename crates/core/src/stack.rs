@@ -9,6 +9,7 @@
 mod blocks;
 mod fitness;
 mod group;
+mod lateness;
 mod progress;
 mod recovery;
 mod rivals;
@@ -542,7 +543,7 @@ impl Stack {
             self.detector.machine.set_frugal(gossip.is_frugal());
         }
 
-        self.detector.handle(Input::Timer(detector::Timer::Tick), cx);
+        self.tick_detector(cx);
         for (peer, _) in self.detector.machine.peers() {
             self.update_peer(peer, cx);
         }

@@ -23,7 +23,7 @@ pub use roundelay_core::roles::{
 
 use crate::{error::ForgetError, node::Node, request::Request};
 use roundelay_core::{
-    InstanceId, Name, NodeId, fitness::Unfitness, roles::Command, view::MEMBERS_MAX,
+    InstanceId, Name, NodeId, fitness::Unfitness, roles::Command, stack::Stack, view::MEMBERS_MAX,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -82,6 +82,12 @@ impl Node {
     #[doc(hidden)]
     pub fn unfitness(&self) -> Option<Unfitness> {
         *self.shared().unfitness.borrow()
+    }
+
+    /// Returns how many of its last 16 heartbeats this node has sent noticeably after their time.
+    #[doc(hidden)]
+    pub async fn delayed_heartbeats(&self) -> u32 {
+        self.inspect(Stack::delayed_heartbeats).await
     }
 
     /// Returns the members with full disks that the group keeps. While there is one, send no ordered message.

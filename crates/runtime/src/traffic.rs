@@ -101,9 +101,9 @@ impl Counters {
             Message::OrderBlock(_) => &self.order_data,
             Message::Order(message) => match &message.body {
                 multicast::Body::Data { .. } => &self.order_data,
-                multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => {
-                    &self.order_clocks
-                }
+                multicast::Body::Clock { .. }
+                | multicast::Body::Clocks { .. }
+                | multicast::Body::Lead { .. } => &self.order_clocks,
                 _ => &self.order_control,
             },
             Message::Gossip(message) if carries_rumors(message) => &self.rumors,

@@ -43,6 +43,8 @@ pub enum Task {
         /// The time of day on the machine.
         time_ms: u64,
     },
+    /// Let the total order take the node for late, or no longer. A node with a role judges that anew at its next heartbeat.
+    Late(bool),
     /// Leave the group.
     Leave,
     /// Do nothing. It replaces a removed task, so that the others keep their numbers.
@@ -197,6 +199,7 @@ impl Application {
         let command = match task {
             Task::Start => Command::Start,
             Task::Leave => Command::Leave,
+            Task::Late(is_late) => Command::Order(multicast::Command::Late(is_late)),
             Task::Nothing => return,
             Task::Lock(lock, access, wait, keep) => {
                 self.keeps.insert(ticket, keep);

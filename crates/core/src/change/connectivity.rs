@@ -41,6 +41,8 @@ pub(super) struct Connectivity {
     me: usize,
     /// For each position, the members that this member could hear at its last beat.
     pub(super) reported: Vec<Option<u64>>,
+    /// The members whose last beats have said that they are late (V16).
+    pub(super) late: u64,
     /// The deadline for the first beat of each member.
     pub(super) beats_due: Option<Time>,
     /// The members that count as unreachable, although a later instance may be running (V7).
@@ -52,14 +54,19 @@ pub(super) struct Connectivity {
 impl Connectivity {
     pub(super) fn new(view: &View, me: usize, beats_due: Time) -> Self {
         let reported = vec![None; view.len()];
-        Self { me, reported, beats_due: Some(beats_due), absent: 0, recent: [0; 2] }
+        Self { me, reported, late: 0, beats_due: Some(beats_due), absent: 0, recent: [0; 2] }
     }
 
     /// Notes a beat, and returns whether it is the first one of this member.
     pub(super) fn on_beat(&mut self, from: usize, hears: u64) -> bool {
         self.absent &= !(1 << from);
         self.recent[0] |= 1 << from;
-        self.reported[from].replace(hears).is_none()
+        self.set_late(from, !contains(hears, from));
+        self.reported[from].replace(hears | 1 << from).is_none()
+    }
+
+    pub(super) fn set_late(&mut self, member: usize, is_late: bool) {
+        self.late = self.late & !(1 << member) | u64::from(is_late) << member;
     }
 
     /// Notes a beat of the witness, or that it can no longer be heard.
@@ -104,16 +111,24 @@ impl Connectivity {
     }
 
     /// Selects members of `keep` that can all hear each other. Repeatedly drops the member with the
-    /// most missing connections. Among equals, that is one of the `suspects`, or else the last one.
-    pub(super) fn fully_connected(&self, heard: u64, mut keep: u64, suspects: u64) -> u64 {
+    /// most missing connections. Among equals, that is one of the `late`, one of the `suspects`, or else the last one.
+    pub(super) fn fully_connected(
+        &self,
+        heard: u64,
+        mut keep: u64,
+        late: u64,
+        suspects: u64,
+    ) -> u64 {
         let hears = self.heard_by_each(heard);
 
         loop {
             let missing = |member: usize| (keep & !linked(&hears, member)).count_ones();
-            let rank = |member: usize| (missing(member), contains(suspects, member), member);
+            let rank = |member: usize| {
+                (missing(member), contains(late, member), contains(suspects, member), member)
+            };
 
             match each(keep).map(rank).max() {
-                Some((1.., _, worst)) => keep &= !(1 << worst),
+                Some((1.., .., worst)) => keep &= !(1 << worst),
                 _ => return keep,
             }
         }

@@ -238,6 +238,12 @@ impl ViewChange {
         self.node.waking_until = Some(now + self.node.config.patience);
     }
 
+    /// Sets whether this node is late (V16). The next beat tells the others.
+    pub(crate) fn set_late(&mut self, is_late: bool) {
+        self.node.is_late = is_late;
+        self.in_view(|member, _| member.connectivity.set_late(member.me, is_late));
+    }
+
     /// Whether the installed view has a witness.
     pub(crate) fn has_witness(&self) -> bool {
         self.member().is_some_and(|member| member.absent.has_witness)

@@ -36,6 +36,9 @@ impl MemberState {
         node.links.expect(&peers, now + patience);
         let suspects = keeps_suspects(node.config.life).then(|| Suspects::of(&installed));
 
+        let mut connectivity = Connectivity::new(view, me, now + patience);
+        connectivity.set_late(me, node.is_late);
+
         Self {
             group_id: node.group_id,
             me,
@@ -49,7 +52,7 @@ impl MemberState {
             stopped: None,
             catch_up_until: now + patience * CATCH_UP_WAIT,
             paxos: Paxos::default(),
-            connectivity: Connectivity::new(view, me, now + patience),
+            connectivity,
             paces: Paces::new(view),
             joiners: Joiners::new(view, me),
             ending: Ending::default(),
@@ -192,15 +195,17 @@ impl MemberState {
         }
     }
 
-    /// Selects members that can all hear each other. The suspects go first, unless that costs the majority.
+    /// Selects members that can all hear each other. Late members and suspects go first, unless that costs the majority.
     fn fully_connected(&self, heard: u64, among: u64) -> u64 {
+        // Suppose A loses packets, and its link to B stalls. Without this, the later end would go, and that is the healthy B.
+        let late = self.connectivity.late;
         let suspects = self.suspects.positions(self.view());
-        let keep = self.connectivity.fully_connected(heard, among, suspects);
+        let keep = self.connectivity.fully_connected(heard, among, late, suspects);
 
-        if suspects == 0 || keep.count_ones() as usize >= self.view().majority() {
+        if late | suspects == 0 || keep.count_ones() as usize >= self.view().majority() {
             keep
         } else {
-            self.connectivity.fully_connected(heard, among, 0)
+            self.connectivity.fully_connected(heard, among, 0, 0)
         }
     }
 
@@ -283,8 +288,10 @@ impl MemberState {
     }
 
     pub(super) fn beat(&self, node: &Local) -> Message {
+        let own_lateness = self.connectivity.late & 1 << self.me;
+
         self.message(Body::Beat {
-            hears: self.heard(node),
+            hears: self.heard(node) & !own_lateness,
             joiners: self.joiners.asking.values().map(|joiner| joiner.instance).collect(),
             wedged: self.is_wedged().then(|| self.paxos.promised.unwrap_or_default()),
             pace: self.paces.reported[self.me],

@@ -4,7 +4,7 @@ use super::{joiners::Joiner, state::Cx, suspects::Suspects, types::Report};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
-    multicast::{Cut, lead_max},
+    multicast::{Cut, ahead_max},
     mutation::RestartMutation,
     roles::{Absent, Places, Plan, can_witness, lacks_log},
     tokenring::{self, Placement},
@@ -246,7 +246,7 @@ impl NextView<'_> {
         // covers that.
         let needs_margin = self.reports.contains(&None);
         if needs_margin && !cx.omits(RestartMutation::LossWithoutMargin) {
-            order.position += lead_max(self.reports.len());
+            order.position += ahead_max(self.reports.len());
         }
         value
     }

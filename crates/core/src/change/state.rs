@@ -96,6 +96,8 @@ pub(super) struct Local {
     pub(super) evictions: Evictions,
     /// Whether requests to join wait, because this node rests or tests its disk (V15).
     pub(super) awaits_fitness: bool,
+    /// Whether this node is late (V16).
+    pub(super) is_late: bool,
     /// After a pause of this node, it removes nobody until this time (V10).
     pub(super) waking_until: Option<Time>,
     /// Whether [`Timer::Repeat`] is set.
@@ -251,6 +253,7 @@ impl ViewChange {
             last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             awaits_fitness: false,
+            is_late: false,
             waking_until: None,
             repeating: false,
             ignored: Tally::default(),

@@ -4,6 +4,7 @@ mod branches;
 mod failures;
 mod invariants;
 mod joining;
+mod late;
 mod leaving;
 mod pace;
 mod paxos;

@@ -60,8 +60,11 @@ impl MemberState {
     /// wait before they propose, and no hold can be renewed meanwhile. Excluded members do not know that the view must end.
     fn rank(&self, keep: u64, node: &Local) -> u32 {
         let skipped = if self.mute { 0 } else { self.ending.restarted };
+        let proposers = keep & !skipped & !self.excluded(node);
 
-        (keep & !skipped & !self.excluded(node) & ((1 << self.me) - 1)).count_ones()
+        // Late members come last (V16). Each step of their ballots could wait for a stall, or for a lost packet.
+        let turn = |member: usize| (contains(self.connectivity.late, member), member);
+        each(proposers).filter(|member| turn(*member) < turn(self.me)).count() as u32
     }
 
     /// Reports when this member loses or regains its quorum.

@@ -47,7 +47,7 @@ pub struct Message {
 pub enum Body {
     /// "I am in this view and can hear these members." Sent with heartbeats and on changes (V10).
     Beat {
-        /// A bit for each position. The sender's own bit is set.
+        /// A bit for each position. The sender's own bit is set, unless it is late (V16).
         hears: u64,
         /// The joiners that the sender can hear (V4).
         joiners: Vec<InstanceId>,

@@ -111,3 +111,67 @@ fn heartbeats_measure_round_trips() {
         }
     }
 }
+
+fn at_ms(ms: u64) -> Time {
+    Time::ZERO + Duration::from_millis(ms)
+}
+
+impl Driver<Detector> {
+    /// Fires the next tick after this delay. Returns whether the node is late then.
+    fn tick_after(&mut self, delay_ms: u64) -> bool {
+        self.now = self.machine.due + Duration::from_millis(delay_ms);
+        self.fire(Timer::Tick);
+        self.machine.is_late(&[], self.now)
+    }
+}
+
+#[test]
+fn second_delayed_tick_makes_a_node_late_for_a_while() {
+    let mut detector = connected();
+    let verdicts = [20, 20, 900, 0, 21].map(|delay| detector.tick_after(delay));
+    assert_eq!(verdicts, [false, false, false, false, true]);
+
+    let still_late = (0..20).filter(|_| detector.tick_after(0)).count();
+    assert_eq!(still_late, 13, "until the first delay is 16 ticks ago");
+}
+
+#[test]
+fn only_varied_ticks_show_a_quota_that_divides_the_heartbeat() {
+    for varies in [false, true] {
+        let mut detector = connected();
+        detector.machine.vary_ticks(varies);
+
+        // The process runs for the first 20 ms of every 100 ms.
+        for _ in 0..16 {
+            let phase = detector.machine.due.as_nanos() / 1_000_000 % 100;
+            detector.tick_after(if phase < 20 { 0 } else { 100 - phase });
+            assert!(detector.machine.due <= detector.now + Duration::from_secs(1));
+        }
+        assert_eq!(detector.machine.is_late(&[], detector.now), varies);
+    }
+}
+
+#[test]
+fn delays_on_most_links_make_a_node_late() {
+    let others = [7, 8, 9, 10].map(NodeId::from_raw);
+    let mut detector = connected();
+    let mut answer = |from: NodeId, arrives_ms: u64, trip_ms: u32| {
+        detector.now = at_ms(arrives_ms);
+        let answers = micros(detector.now) - 1000 * trip_ms;
+        let message = Message::Heartbeat(Beat { sent: 1, answers, kept: 0 });
+
+        detector.handle(Input::Command(Command::Heard(from)));
+        detector.handle(Input::Message { from, message });
+        [&others[..1], &others[..2], &others].map(|it| detector.machine.is_late(it, detector.now))
+    };
+
+    // A long round trip is no delay, and neither are 100 ms on top of it.
+    for peer in others {
+        assert_eq!([answer(peer, 1000, 300), answer(peer, 1000, 400)], [[false; 3]; 2]);
+    }
+
+    assert_eq!(answer(others[0], 2000, 500), [false, false, false]);
+    assert_eq!(answer(others[1], 2000, 500), [false, true, false]);
+    assert_eq!(answer(others[2], 2000, 500), [false, true, true]);
+    assert_eq!(answer(others[2], 12_000, 300), [false, false, false]);
+}

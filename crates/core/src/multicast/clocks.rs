@@ -118,8 +118,8 @@ impl Membership {
     fn can_be_received(&self, received: &[u64]) -> bool {
         let is_possible = |(sender, sequence): (usize, &u64)| {
             // Another sender can be one window ahead of what has arrived here.
-            let lead = if sender == self.me { 0 } else { UNSTABLE_MESSAGES_MAX as u64 };
-            *sequence <= self.queue.streams[sender].received() + lead
+            let ahead = if sender == self.me { 0 } else { UNSTABLE_MESSAGES_MAX as u64 };
+            *sequence <= self.queue.streams[sender].received() + ahead
         };
 
         received.len() == self.members.len() && received.iter().enumerate().all(is_possible)
@@ -165,6 +165,7 @@ impl Membership {
             self.send_clock(was_withheld || self.acks.withheld, cx);
         }
 
+        self.renew_lead(cx);
         self.send_collected_clocks(cx);
         for member in each(core::mem::take(&mut self.acks.replies)) {
             cx.send(self.members[member], self.clock());
@@ -219,7 +220,9 @@ impl Membership {
         after[self.me] = self.sent();
         let received = self.queue.receipts.column(self.me).to_vec();
 
-        let body = Body::Clocks { time: self.queue.lowest_clock(), after, received };
+        // The receivers raise their clocks to this time, so it must not be a lead (T13).
+        let time = self.queue.lowest_clock().min(self.order.clock);
+        let body = Body::Clocks { time, after, received };
         cx.send_many(&self.others, self.message(body));
     }
 

@@ -142,7 +142,7 @@ impl Membership {
             if let Some(report) = &self.report {
                 assert_eq!(report.received[sender], stored, "the report stays true (V2)");
             }
-            assert!(stream.clock() <= self.order.clock, "no clock is ahead of the own one (T2)");
+            assert!(!self.is_leap(stream.clock()), "no clock is far ahead of the own one (T6)");
         }
     }
 }

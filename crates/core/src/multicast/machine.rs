@@ -65,6 +65,7 @@ impl Protocol for Multicast {
                 self.order_mut().on_snapshot(position, state, cx);
             }
             Input::Command(Command::Keep { after }) => self.order_mut().on_keep(after),
+            Input::Command(Command::Late(is_late)) => self.on_late(is_late, cx),
             Input::Command(Command::Leave) => self.on_leave(cx),
         }
 
@@ -163,6 +164,9 @@ impl Multicast {
             }
             (Body::Clocks { time, after, received }, Some(member), Some(from)) => {
                 member.on_clocks(from, time, &after, &received, cx)
+            }
+            (Body::Lead { time, after }, Some(member), Some(from)) => {
+                member.on_lead(from, time, after)
             }
             (Body::Want { from: first, to }, Some(member), Some(from)) => {
                 member.on_want(from, first, to, cx)

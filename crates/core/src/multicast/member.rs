@@ -9,7 +9,10 @@ use super::{
     types::{Body, Delivery, Event, Message, Ticket},
     window::Outgoing,
 };
-use crate::{mutation::Mutation, view::POSITIONS_AHEAD};
+use crate::{
+    mutation::{Mutation, RestartMutation},
+    view::POSITIONS_AHEAD,
+};
 use bytes::Bytes;
 
 impl Membership {
@@ -142,6 +145,11 @@ impl Membership {
     pub(super) fn send_again(&mut self, payload: Bytes, cx: &mut Cx<'_>) {
         debug_assert!(self.report.is_none(), "a wedged member sends nothing (V2)");
 
+        // A lead is a promise like any clock (T13). The others may have delivered messages up to that time.
+        if !cx.omits(RestartMutation::SendsBelowLead) {
+            self.order.clock = self.order.clock.max(self.lead);
+        }
+
         // Sending advances the clock by one (T2). Suppose A has announced clock 5, and C has
         // therefore delivered B's message of time 5. Another message of A at time 5 would belong
         // before the one that C has already delivered.
@@ -175,6 +183,11 @@ impl Membership {
 
         for fragment in fragments(sequence, time, payload, self.order.config.fragment_bytes) {
             cx.send_many(&self.others, self.message(fragment.data(collects)));
+        }
+
+        // The message has used up the lead. One new lead serves all messages of this batch.
+        if self.order.is_late {
+            self.arm_flush(cx);
         }
     }
 

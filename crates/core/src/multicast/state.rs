@@ -34,6 +34,7 @@ pub struct Multicast {
 
 /// The state that is kept across views: the delivered order, and the messages of this node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Order {
     pub(super) config: Config,
     /// The last incarnation of this node that was a member; 0 if none was.
@@ -67,6 +68,8 @@ pub(super) struct Order {
     pub(super) delivered_again: Option<(u64, u64)>,
     /// All deliveries in the log of the earlier instance, until the application has had its chance to keep them.
     pub(super) logged: Vec<Delivery>,
+    /// Whether this node leads (T13).
+    pub(super) is_late: bool,
     pub(super) is_leaving: bool,
     pub(super) is_drained: bool,
     pub(super) resent: Tally,
@@ -107,6 +110,8 @@ pub(super) struct Membership {
     pub(super) gathering: Option<Gathering>,
     pub(super) queue: Queue,
     pub(super) acks: Acks,
+    /// The last lead that this member has announced, or 0. Its next message has a larger time (T13).
+    pub(super) lead: u64,
     pub(super) collector: Collector,
     /// For each member, the messages to send again.
     pub(super) resends: Vec<Resend>,
@@ -191,6 +196,7 @@ impl Order {
             delivered_again: None,
             logged: Vec::new(),
             is_record_blank: false,
+            is_late: false,
             is_leaving: false,
             is_drained: false,
             resent: Tally::default(),

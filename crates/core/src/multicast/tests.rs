@@ -5,6 +5,7 @@ mod cut;
 mod durable;
 mod invariants;
 mod joining;
+mod lead;
 mod losses;
 mod slow;
 mod snapshot;

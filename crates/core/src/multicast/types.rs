@@ -20,7 +20,7 @@ pub(super) const UNSTABLE_MESSAGES_MAX: usize = 65_536;
 ///
 /// A member acknowledges at most one window beyond what it has delivered of a sender. That sender sends at most one window
 /// beyond what all members have acknowledged. So at most two windows of each sender exist that a member has not delivered.
-pub(crate) fn lead_max(members: usize) -> u64 {
+pub(crate) fn ahead_max(members: usize) -> u64 {
     2 * (UNSTABLE_MESSAGES_MAX * members) as u64
 }
 
@@ -178,6 +178,13 @@ pub enum Body {
         /// The bytes of this part. An empty part announces a large one.
         bytes: Bytes,
     },
+    /// The clock that a late member promises in advance (T13).
+    Lead {
+        /// All messages of the member after sequence `after` have a larger time.
+        time: u64,
+        /// The last sequence that the member has sent.
+        after: u64,
+    },
 }
 
 /// A member that has messages of a cut.
@@ -292,6 +299,8 @@ pub enum Command {
         /// The last position that the application does not need.
         after: u64,
     },
+    /// Whether this node is late, and therefore leads (T13). The stack says so with each heartbeat.
+    Late(bool),
 }
 
 /// A member's view of the progress of the order, sent with its heartbeats (V11).

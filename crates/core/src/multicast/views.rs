@@ -111,6 +111,7 @@ impl Membership {
             gathering: None,
             queue: Queue::new(cut, me, view.majority(), Limits::new(&order.config, n)),
             acks: Acks { received: cut.begins.clone(), announced: cut.clock, ..Acks::default() },
+            lead: 0,
             collector: Collector::new(order.config.near, n - 1),
             resends: vec![resend; n],
             clock_sent: cx.now(),

@@ -1223,7 +1223,7 @@ pub struct Order {
     /// The labels of the messages in the body. Of several fragments, the first one has them.
     #[prost(message, repeated, tag = "14")]
     pub labels: ::prost::alloc::vec::Vec<Label>,
-    #[prost(oneof = "order::Body", tags = "2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 15")]
+    #[prost(oneof = "order::Body", tags = "2, 3, 4, 7, 8, 9, 10, 11, 12, 13, 15, 16")]
     pub body: ::core::option::Option<order::Body>,
 }
 /// Nested message and enum types in `Order`.
@@ -1253,6 +1253,8 @@ pub mod order {
         Clocks(super::Clocks),
         #[prost(message, tag = "15")]
         Block(super::DataBlock),
+        #[prost(message, tag = "16")]
+        Lead(super::Lead),
     }
 }
 /// Facts about an ordered message that are not part of its payload.
@@ -1331,6 +1333,14 @@ pub struct Clocks {
     /// What each position has received of the sender.
     #[prost(uint64, repeated, tag = "3")]
     pub received: ::prost::alloc::vec::Vec<u64>,
+}
+/// The clock that a late member promises in advance. It does not raise the clock of the receiver.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lead {
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(uint64, tag = "2")]
+    pub after: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderWant {

@@ -282,6 +282,7 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<Message> {
         Body::Clocks(v1::Clocks { time, after, received }) => {
             Core::Clocks { time, after: to_vector(after)?, received: to_vector(received)? }
         }
+        Body::Lead(v1::Lead { time, after }) => Core::Lead { time, after },
         // An empty range asks for the clock only.
         Body::Want(want) => Core::Want { from: want.from, to: want.to },
         Body::Fetch(v1::Fetch { sender, from, to }) => {

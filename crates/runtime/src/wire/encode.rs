@@ -255,6 +255,7 @@ fn from_order(message: &multicast::Message) -> v1::Order {
         Core::Clocks { time, ref after, ref received } => {
             Body::Clocks(v1::Clocks { time, after: after.clone(), received: received.clone() })
         }
+        Core::Lead { time, after } => Body::Lead(v1::Lead { time, after }),
         Core::Want { from, to } => Body::Want(v1::OrderWant { from, to }),
         Core::Fetch { sender, from, to } => {
             Body::Fetch(v1::Fetch { sender: sender.into(), from, to })

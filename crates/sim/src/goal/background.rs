@@ -2,7 +2,7 @@
 
 use crate::scenario::Scenario;
 use roundelay_core::{
-    change, gossip, stack,
+    change, gossip, multicast, stack,
     tokenring::{self, Mode},
 };
 
@@ -31,6 +31,10 @@ pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool)
             };
             cannot_continue || (scenario.mode == Mode::Circulate && circulates)
         }
+        // A late member repeats it with its heartbeats.
+        stack::Message::Order(multicast::Message {
+            body: multicast::Body::Lead { .. }, ..
+        }) => true,
         stack::Message::Bootstrap(_)
         | stack::Message::Order(_)
         | stack::Message::OrderBlock(_)

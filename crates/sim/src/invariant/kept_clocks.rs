@@ -36,7 +36,9 @@ impl Invariant for KeptClocks {
         };
         match message.body {
             Body::Data { sequence, time, .. } => self.of(who, message.view).send(sequence, time),
-            Body::Clock { time, after, .. } => self.of(who, message.view).announce(time, after),
+            Body::Clock { time, after, .. } | Body::Lead { time, after } => {
+                self.of(who, message.view).announce(time, after)
+            }
             // An incomplete history may lack the last announcements of other members.
             Body::Clocks { time, .. } if !facts.has_gaps => {
                 facts.views.get(message.view).map_or(Ok(()), |view| self.on_relay(who, view, time))

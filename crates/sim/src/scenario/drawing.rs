@@ -27,6 +27,7 @@ const POWER: u64 = 0x706f_7765_7263_7574;
 const STALL: u64 = 0x7374_616c_6c65_6421;
 const CRASH_LOOP: u64 = 0x6372_6173_685f_6c70;
 const BANDWIDTH: u64 = 0x6e61_7272_6f77_6c79;
+const LATE: u64 = 0x6c61_7465_6e65_7373;
 const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
 
 impl Scenario {
@@ -88,7 +89,27 @@ impl Scenario {
             fault_time,
             patience: Duration::from_mins(1),
         };
-        scenario.draw_operator().draw_joined_links().draw_holds().draw_values()
+        scenario.draw_operator().draw_joined_links().draw_holds().draw_values().draw_lateness()
+    }
+
+    /// Lets members become late and punctual again in some runs, whatever their faults. Others stall in earnest.
+    fn draw_lateness(mut self) -> Self {
+        let mut dice = Dice::new(self.seed ^ LATE);
+        if self.group && self.joined {
+            let ids: Vec<NodeId> = self.nodes.iter().map(NodePlan::id).collect();
+            self.fault_plan.draw_quotas(&mut dice, &ids, self.fault_time);
+        }
+        if !self.protocols.order || !dice.chance(400) {
+            return self;
+        }
+
+        for node in &mut self.nodes {
+            for _ in 0..dice.pick(&[0, 0, 1, 4]) {
+                let at = dice.up_to(self.fault_time / 2);
+                node.plan.from_install.push((at, Task::Late(dice.chance(700))));
+            }
+        }
+        self
     }
 
     /// Lets gossip choose the links in some groups, as it does among agents. A run keeps its

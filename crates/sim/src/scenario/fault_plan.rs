@@ -204,6 +204,17 @@ impl FaultPlan {
         }
     }
 
+    /// Gives one or two machines a processor quota in some runs: they stall briefly, again and again.
+    pub(super) fn draw_quotas(&mut self, dice: &mut Dice, nodes: &[NodeId], time: Duration) {
+        for _ in 0..dice.pick(&[0, 0, 0, 1, 1, 2]) {
+            let node = dice.pick(nodes);
+            let span = dice.pick(&[ms(200), ms(400), ms(1000)]);
+
+            let times = (1..).map(|count| span * count * 5 / 4).take_while(|at| *at + span < time);
+            self.pauses.extend(times.map(|at| Pause { node, at: Time::ZERO + at, span }));
+        }
+    }
+
     /// Makes every message unreliable: it may be lost, duplicated or late.
     pub(super) fn worsen(&mut self) {
         self.loss = 300;

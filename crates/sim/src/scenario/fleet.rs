@@ -375,6 +375,7 @@ fn draw_faults(
     fault_plan.draw_bandwidth(dice);
     fault_plan.draw_crash_loop(dice, &ids, fault_time);
     fault_plan.draw_fading(&mut dice.named(2), &ids, fault_time);
+    fault_plan.draw_quotas(&mut dice.named(3), &ids, fault_time);
 
     if dice.chance(150) && is_harsh {
         fault_plan.draw_power_cuts(dice, &ids, fault_time);

@@ -281,6 +281,8 @@ fn task_text(task: &Task) -> String {
         Task::Set { topic, bytes: Some(bytes), .. } => format!("set t{topic} to {bytes} B"),
         Task::Set { topic, .. } => format!("remove t{topic}"),
         Task::Publish(bytes) => format!("publish {bytes} B"),
+        Task::Late(true) => "become late".into(),
+        Task::Late(false) => "become punctual".into(),
         Task::Leave => "leave".into(),
         Task::Nothing => "nothing".into(),
     }
@@ -309,8 +311,15 @@ fn hold_task(task: &HoldTask) -> String {
 
 /// Counts the tasks of each kind.
 fn summary(scenario: &Scenario, tasks: &[ScenarioPart]) -> String {
-    let mut counts =
-        [("start", 0), ("lock", 0), ("send", 0), ("publish", 0), ("set", 0), ("leave", 0)];
+    let mut counts = [
+        ("start", 0),
+        ("lock", 0),
+        ("send", 0),
+        ("publish", 0),
+        ("set", 0),
+        ("leave", 0),
+        ("late", 0),
+    ];
     for ScenarioPart { kind, number } in tasks {
         let Kind::Task(node) = kind else { continue };
         let at = match scenario.nodes[*node].plan.tasks().nth(number - 1) {
@@ -320,6 +329,7 @@ fn summary(scenario: &Scenario, tasks: &[ScenarioPart]) -> String {
             Some(Task::Publish(_)) => 3,
             Some(Task::Set { .. }) => 4,
             Some(Task::Leave) => 5,
+            Some(Task::Late(_)) => 6,
             Some(Task::Nothing) | None => continue,
         };
         counts[at].1 += 1;

@@ -265,6 +265,7 @@ impl Wording<'_> {
             B::Clocks { time, after, received } => {
                 format!("clocks of all {time}, last data {after:?}, received {received:?}")
             }
+            B::Lead { time, after } => format!("lead {time}, last data {after}"),
             B::Want { from, to } if from > to => "want your clock".into(),
             B::Want { from, to } => format!("want data {from} to {to}"),
             B::Fetch { sender, from, to } => {

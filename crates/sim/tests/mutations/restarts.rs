@@ -1,16 +1,17 @@
-//! Leaves out the rules about stops, restarts and the witness. `stack/tests` in the core has scripts for V14 and W2, and
+//! Leaves out the rules about stops, restarts, the witness and the lead. `stack/tests` in the core has scripts for V14 and W2, and
 //! `model/witness.rs` leaves out the other rules of the witness.
 
 use super::ORDER;
 use roundelay_core::mutation::RestartMutation;
-use roundelay_sim::{Scenario, attempt, scenario::Selection};
+use roundelay_sim::{Scenario, attempt, scenario::Selection, work::Task};
+use std::time::Duration;
 
 const SEEDS: u64 = 300;
 
 type Draw = fn(u64) -> Scenario;
 
 /// Each mutation with the property that it violates, and the runs that show it.
-pub(super) const TESTED: [(RestartMutation, &str, Draw); 12] = [
+pub(super) const TESTED: [(RestartMutation, &str, Draw); 14] = [
     (RestartMutation::LossWaitsForAll, "majority_continues", Scenario::fleet),
     (RestartMutation::LossWaitsForNobody, "one_chain", group),
     (RestartMutation::LossWithoutMargin, "view_synchrony", Scenario::fleet),
@@ -23,10 +24,22 @@ pub(super) const TESTED: [(RestartMutation, &str, Draw); 12] = [
     (RestartMutation::LeaseWithoutPeer, "fences", Scenario::trio),
     (RestartMutation::LastMemberForgets, "majority_continues", Scenario::trio),
     (RestartMutation::SecondVoterJoinsLater, "two_of_three", Scenario::trio),
+    (RestartMutation::SendsBelowLead, "kept_clocks", group),
+    (RestartMutation::LeadsPastUnsent, "kept_clocks", late_with_logs),
 ];
 
 fn group(seed: u64) -> Scenario {
     Scenario::with(seed, Selection { protocols: ORDER, nodes: None })
+}
+
+/// Draws a group whose members all have durable logs, and are late from the start.
+fn late_with_logs(seed: u64) -> Scenario {
+    let mut scenario = group(seed);
+    for node in &mut scenario.nodes {
+        node.config.group.as_mut().unwrap().order.as_mut().unwrap().durable = true;
+        node.plan.from_install.push((Duration::ZERO, Task::Late(true)));
+    }
+    scenario
 }
 
 #[test]

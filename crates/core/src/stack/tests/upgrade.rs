@@ -2,7 +2,7 @@
 
 use super::{witness::trio, *};
 use crate::{
-    multicast::lead_max,
+    multicast::ahead_max,
     rules,
     view::{Ballot, MEMBERS_MAX},
 };
@@ -89,7 +89,7 @@ fn two_of_three_continue_beyond_all_positions_of_the_third() {
         group.send(0, 2);
         assert!(group.grants(0), "rules {rules}");
 
-        assert!(group.positions()[&2] > ceiling + lead_max(3), "rules {rules}");
+        assert!(group.positions()[&2] > ceiling + ahead_max(3), "rules {rules}");
         assert!(group.fences(0)[0] > group.fences(2)[0], "rules {rules}");
     }
 }

@@ -292,7 +292,7 @@ impl Random {
         let (index, count) = self.fragment();
         let payload = self.payload();
 
-        match self.below(10) {
+        match self.below(11) {
             0 => Body::Data { sequence, time, index, count, payload, collects: self.flag() },
             1 => Body::Clock { time, after, received: self.vector(), heeds: self.flag() },
             2 => Body::Clocks { time, after: self.vector(), received: self.vector() },
@@ -302,6 +302,7 @@ impl Random {
             6 => Body::Learn { from },
             7 => Body::Load { snapshot, offset },
             8 => Body::Loaded { snapshot, position, size, offset, bytes: payload },
+            9 => Body::Lead { time, after },
             _ => Body::Lesson { from, deliveries: self.deliveries(), position },
         }
     }
