@@ -12,6 +12,7 @@ mod fitness;
 mod fleet;
 mod inspector;
 pub(crate) mod jobs;
+mod late;
 mod locks;
 mod majority;
 pub(crate) mod metric;

@@ -35,6 +35,9 @@ pub struct Introduction {
     pub time: SystemTime,
     /// Whether it waits for commands to end before it leaves.
     pub drains: bool,
+    /// How many of its last 16 heartbeats it has sent noticeably after their time.
+    #[serde(default)]
+    pub delayed_heartbeats: u32,
 }
 
 /// Identifies the agent at `address`.

@@ -36,6 +36,8 @@ pub(crate) struct Probe {
     pub(crate) observes: bool,
     pub(crate) has_quorum: bool,
     pub(crate) drains: bool,
+    /// How many of its last 16 heartbeats it has sent noticeably after their time.
+    pub(crate) delayed_heartbeats: u32,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
     /// Its fitness, if the agent has asked for it. Only `doctor` also gets the state of its disk and its files.
@@ -193,6 +195,7 @@ pub(crate) async fn probe(
         observes: answer.observes,
         has_quorum: answer.quorum,
         drains: answer.drains,
+        delayed_heartbeats: answer.delayed_heartbeats,
         skew: skew(answer.time, clock, took),
         ..Probe::default()
     })

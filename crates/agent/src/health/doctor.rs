@@ -4,7 +4,7 @@ use super::{
     checks::check_all,
     evidence::Facts,
     finding::{Check, LINES_MAX},
-    fitness::{slow_members, watch_for_stalls},
+    late::{late_members, watch_for_stalls},
     metric::Counts,
     nodes::probe_all,
     summary::summarize,
@@ -31,11 +31,9 @@ pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
     let (probes, has_stalled) = watch_for_stalls(Box::pin(probe_all(facts))).await;
     let mut findings = check_all(facts, &probes, is_brief);
 
-    // This warning rests on one measurement. In the background rounds, it would make screens and metrics flicker.
-    if !has_stalled {
-        let slow = slow_members(&facts.list.members, &probes);
-        findings.extend(Check::Fitness.warns(&slow, is_brief.then_some(LINES_MAX)));
-    }
+    // These warnings rest on a few seconds. In the background rounds, they would make screens and metrics flicker.
+    let late = late_members(facts, &probes, has_stalled);
+    findings.extend(Check::Fitness.warns(&late, is_brief.then_some(LINES_MAX)));
 
     let (severity, summary) = summarize(&facts.status, count_members(facts), Some(&findings));
     Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false }

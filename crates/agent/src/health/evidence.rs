@@ -20,6 +20,8 @@ pub struct Facts {
     pub status: v1::StatusResponse,
     pub list: v1::MembersResponse,
     pub examined: v1::ExamineResponse,
+    /// How many of its last 16 heartbeats the agent has sent noticeably after their time.
+    pub delayed_heartbeats: u32,
     /// The number of the newest view that the agent has heard of.
     pub last_view: u64,
     /// An agent with newer data that this one cannot ask.
@@ -57,6 +59,7 @@ impl Facts {
             status,
             list,
             examined,
+            delayed_heartbeats: 0,
             better_informed: None,
             sample: None,
             inspector: None,

@@ -1,25 +1,14 @@
-//! Judges whether a machine is fit to vote, and names one cause if it is not. Also finds members that answer slowly.
+//! Judges whether a machine is fit to vote, and names one cause if it is not.
 
 use super::{
     disk::{FREE_SPACE, disk},
-    evidence::Probes,
     finding::{Check, finding},
-    probe::Probe,
 };
 use crate::status::fitness::{FULL_DISK, STALLS};
 use roundelay_client::{
     api::v1::{self, Finding, Severity},
     description::{Description, observed},
 };
-use std::time::Duration;
-use tokio::time::{Instant, timeout};
-
-/// A member that needs longer to answer delays the group noticeably, even if it keeps its vote.
-const ANSWER_SLOW: Duration = Duration::from_millis(750);
-/// An answer within this time shows that this machine and its own network are not the cause.
-const ANSWER_QUICK: Duration = Duration::from_millis(250);
-/// The interval at which this agent checks whether it has stalled itself.
-const TICK: Duration = Duration::from_millis(100);
 
 /// Returns the findings about the disk and the process of a machine. The name of this machine is empty.
 pub(super) fn check(name: &str, examined: &v1::ExamineResponse) -> Vec<Finding> {
@@ -58,41 +47,6 @@ fn full_disk(examined: &v1::ExamineResponse) -> Description {
     observed(format!("the disk of {directory} is full"))
         .with_detail("if the group needs the vote of this machine, it refuses ordered messages")
         .with_remedy(format!("{FREE_SPACE}. The agent then recovers by itself"))
-}
-
-/// Describes each member that has answered slowly, if another machine has answered quickly.
-pub(super) fn slow_members(nodes: &[v1::Member], probes: &Probes) -> Vec<(String, Description)> {
-    let answers = || probes.values().flatten();
-    let Some(quick) = answers().find(|it| it.took <= ANSWER_QUICK) else { return Vec::new() };
-
-    let describe = |Probe { name, took, .. }: &Probe| {
-        let delay =
-            format!("{name} needs {} ms to answer, unlike {}", took.as_millis(), quick.name);
-        let description = observed(delay)
-            .with_detail("jobs and ordered messages wait for it")
-            .with_remedy(format!(
-                "If this lasts, check whether {name} swaps, has reached a limit on processor time, or has a slow network"
-            ));
-        (name.clone(), description)
-    };
-
-    let is_member = |name: &str| nodes.iter().any(|node| node.member && node.name == name);
-    answers().filter(|it| it.took > ANSWER_SLOW && is_member(&it.name)).map(describe).collect()
-}
-
-/// Runs a measurement, and also returns whether this process has stalled meanwhile. That would make any member look slow.
-pub(super) async fn watch_for_stalls<T>(mut work: impl Future<Output = T> + Unpin) -> (T, bool) {
-    let mut has_stalled = false;
-
-    loop {
-        let began = Instant::now();
-        let result = timeout(TICK, &mut work).await;
-        has_stalled |= began.elapsed() > TICK + ANSWER_QUICK;
-
-        if let Ok(result) = result {
-            return (result, has_stalled);
-        }
-    }
 }
 
 fn has_only_been_slow(tested: &v1::Disk) -> bool {

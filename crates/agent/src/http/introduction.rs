@@ -16,6 +16,7 @@ pub(crate) fn before_start(name: &Name, knows_group: bool) -> Introduction {
         connected: Vec::new(),
         time: wall_time(),
         drains: false,
+        delayed_heartbeats: 0,
     }
 }
 
@@ -33,6 +34,7 @@ pub(super) async fn of_running(source: &StatusSource) -> Introduction {
         observes: node.observes(),
         connected: connected.map(|(peer, _)| node.name_of(*peer)).collect(),
         drains: source.drain.is_active(),
+        delayed_heartbeats: node.delayed_heartbeats().await,
         ..before_start(node.name(), true)
     }
 }

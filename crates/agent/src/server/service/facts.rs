@@ -77,6 +77,7 @@ impl Service {
         Facts {
             refusal: storage::exclusion(&calls.node).await.filter(|_| is_joining),
             weak_members: plan.and_then(|plan| storage::weak_members(&plan)),
+            delayed_heartbeats: calls.node.delayed_heartbeats().await,
             stuck,
             subscribers,
             mismatches: calls.node.mismatches(),
