@@ -16,7 +16,7 @@ use crate::{
     dice::Dice,
     judge::{Fact, Impairment, Judge},
     secs, trace,
-    world::{Ending, Machine, Process, World, lock},
+    world::{Ending, Machine, Process, Quota, World, lock},
 };
 use roundelay::{Credentials, file};
 use std::{
@@ -53,14 +53,13 @@ pub(crate) struct Fleet {
 }
 
 /// A machine, and the state of its service.
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Host {
     machine: Arc<Machine>,
     is_observer: bool,
     storage: Storage,
     /// Whether it is switched off for good.
     is_gone: bool,
-    is_starved: bool,
+    quota: Option<Quota>,
     agent: Option<(Arc<Process>, mpsc::Receiver<String>)>,
     request: Request,
     /// The index in [`STOP_STEPS`], while its agent stops.
@@ -119,7 +118,7 @@ impl Fleet {
             is_observer,
             storage: self.setup.storage,
             is_gone: false,
-            is_starved: false,
+            quota: None,
             agent: None,
             request: Request::Run,
             step: None,
@@ -244,10 +243,17 @@ impl Fleet {
 
     /// Lets the agents of a machine run for only 0.2 s in every two seconds.
     pub(crate) fn starve(&mut self, at: usize) {
-        self.impair(at, "starved", Impairment::Starved);
-        self.hosts[at].is_starved = true;
+        self.set_quota(at, Quota::STARVED);
+    }
+
+    /// Limits the time in which the agents of a machine run.
+    pub(crate) fn set_quota(&mut self, at: usize, quota: Quota) {
+        let fault = if quota == Quota::STARVED { "starved" } else { "short stalls" };
+        self.impair(at, fault, Impairment::Starved);
+
+        self.hosts[at].quota = Some(quota);
         if let Some(agent) = self.agent(at) {
-            agent.set_starved(true);
+            agent.set_quota(Some(quota));
         }
     }
 
@@ -375,12 +381,12 @@ impl Fleet {
         self.judge.record_heal();
 
         for host in &mut self.hosts {
-            host.is_starved = false;
+            host.quota = None;
             host.machine.disk().delay = self.setup.disk_delay;
             host.machine.disk().is_full = false;
             if let Some((agent, _)) = &host.agent {
                 agent.set_frozen(false);
-                agent.set_starved(false);
+                agent.set_quota(None);
             }
         }
     }
@@ -469,7 +475,7 @@ impl Fleet {
 
         let agent =
             self.world.spawn(&host.machine, "agent", agent::main(host.flags.clone(), printed));
-        agent.set_starved(host.is_starved);
+        agent.set_quota(host.quota);
         host.agent = Some((Arc::clone(&agent), output));
         agent
     }

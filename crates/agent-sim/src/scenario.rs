@@ -6,6 +6,7 @@ use crate::{
     judge::Outcome,
     secs,
     trial::Trial,
+    world::Quota,
 };
 use std::cmp::min_by_key;
 
@@ -187,6 +188,9 @@ impl Scenario {
                 Fault::PacketLoss => fleet.lose_packets(at, self.dice.pick(&[20, 35, 60])),
                 Fault::SlowUplink => fleet.throttle(at, self.dice.pick(&[10_000, 100_000])),
                 Fault::Freeze => fleet.freeze(at),
+                Fault::Starve if self.dice.one_in(3) => {
+                    fleet.set_quota(at, self.dice.pick(&Quota::SHORT_STALLS));
+                }
                 Fault::Starve => fleet.starve(at),
                 Fault::SlowDisk => fleet.slow_down_disk(at, self.dice.time(&[500, 6_000])),
                 Fault::FullDisk => fleet.fill_disk(at),

@@ -14,6 +14,7 @@ mod holds;
 mod identity;
 mod jobs;
 mod joining;
+mod late;
 mod leaving;
 mod locks;
 mod loopback;

@@ -10,7 +10,7 @@ mod network;
 mod process;
 
 pub(crate) use machine::{Clock, Machine};
-pub(crate) use process::{Ending, Process};
+pub(crate) use process::{Ending, Process, Quota};
 
 use crate::{dice::Dice, trace};
 use network::Network;

@@ -37,6 +37,8 @@ pub(crate) enum Plant {
     LocalRead,
     /// The agents confirm a change before a majority has it.
     EarlyCommit,
+    /// A late member does not tell the others.
+    HiddenLateness,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -124,7 +126,11 @@ impl Setup {
     }
 
     pub(super) fn mutation(&self) -> Option<RestartMutation> {
-        (self.plant == Some(Plant::EarlyCommit)).then_some(RestartMutation::EarlyValueCommit)
+        match self.plant? {
+            Plant::LocalRead => None,
+            Plant::EarlyCommit => Some(RestartMutation::EarlyValueCommit),
+            Plant::HiddenLateness => Some(RestartMutation::HidesLateness),
+        }
     }
 
     /// Draws a clock that is as wrong as the guarantees permit.

@@ -39,9 +39,23 @@ use tokio::{
     time::{Instant, advance, sleep, sleep_until},
 };
 
-/// A starved process runs only at the beginning of each period.
-const STARVED_PERIOD_MS: u128 = 2000;
-const STARVED_RUN_MS: u128 = 200;
+/// The share of time in which a process runs: at the beginning of each period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Quota {
+    pub(crate) run_ms: u64,
+    pub(crate) period_ms: u64,
+}
+
+impl Quota {
+    /// Its stalls make a machine unfit to vote.
+    pub(crate) const STARVED: Self = Self { run_ms: 200, period_ms: 2000 };
+    /// Their stalls are too short for that. Two of the periods divide a heartbeat.
+    pub(crate) const SHORT_STALLS: [Self; 3] = [
+        Self { run_ms: 200, period_ms: 1200 },
+        Self { run_ms: 100, period_ms: 500 },
+        Self { run_ms: 20, period_ms: 100 },
+    ];
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
@@ -67,7 +81,8 @@ pub(crate) struct Process {
 #[derive(Default)]
 struct State {
     is_frozen: bool,
-    starved_since: Option<Duration>,
+    /// The quota, and the beginning of its first period.
+    quota: Option<(Quota, Duration)>,
     has_databases: bool,
     handlers: BTreeMap<i32, mpsc::UnboundedSender<()>>,
     ending: Option<Ending>,
@@ -75,8 +90,11 @@ struct State {
 
 impl State {
     fn stands_still(&self) -> bool {
-        let in_period = |since| trace::now().saturating_sub(since).as_millis() % STARVED_PERIOD_MS;
-        self.is_frozen || self.starved_since.is_some_and(|it| in_period(it) >= STARVED_RUN_MS)
+        let is_used_up = |(quota, since): (Quota, Duration)| {
+            let elapsed = trace::now().saturating_sub(since).as_millis() as u64;
+            elapsed % quota.period_ms >= quota.run_ms
+        };
+        self.is_frozen || self.quota.is_some_and(is_used_up)
     }
 }
 
@@ -168,9 +186,10 @@ impl Process {
         lock(&self.state).is_frozen = is_frozen;
     }
 
-    pub(crate) fn set_starved(&self, is_starved: bool) {
-        let since = &mut lock(&self.state).starved_since;
-        *since = is_starved.then(|| since.unwrap_or_else(trace::now));
+    pub(crate) fn set_quota(&self, quota: Option<Quota>) {
+        let current = &mut lock(&self.state).quota;
+        let since = current.map_or_else(trace::now, |(_, since)| since);
+        *current = quota.map(|quota| (quota, since));
     }
 
     /// Sends SIGTERM, which kills a process that does not catch it yet.
