@@ -350,7 +350,29 @@ FLEET = {
     ),
 }
 
-ALL = COMPARISON | SHORT | MESSAGES | STORE | FLEET
+STALLS = {
+    "stalls": Benchmark(
+        starved.roundelay_stalls,
+        [
+            Row("first_send", "`send` while no member stalls", "ms"),
+            Row("first_send_starved", "`send` while the first member stalls (etcd: its leader)", "ms"),
+            Row("second_send_starved", "`send` while the second member stalls (etcd: a follower)", "ms"),
+            Row("third_send_starved", "`send` while the third member stalls (etcd: a follower)", "ms"),
+            Row("first_set_starved", "`set` while the first member stalls", "ms"),
+            Row("second_set_starved", "`set` while the second member stalls", "ms"),
+            Row("third_set_starved", "`set` while the third member stalls", "ms"),
+            Row("first_get_starved", "`get` while the first member stalls", "ms"),
+            Row("second_get_starved", "`get` while the second member stalls", "ms"),
+            Row("third_get_starved", "`get` while the third member stalls", "ms"),
+            Row("second_job_starved", "a job while the second member stalls", "ms"),
+        ],
+        {"etcd": starved.etcd_stalls},
+        rounds=3,
+        limit=300,
+    ),
+}
+
+ALL = COMPARISON | SHORT | MESSAGES | STORE | STALLS | FLEET
 #: The title of the table in bench/README.md. The other tables are in the manual.
 WITHOUT_PEER = "results without a peer"
 TABLES = {
@@ -358,5 +380,6 @@ TABLES = {
     "other results": {name: it for name, it in (SHORT | FLEET).items() if it.peers},
     "results for messages": MESSAGES,
     "results for values": STORE,
+    "results beside short stalls": STALLS,
     WITHOUT_PEER: {name: it for name, it in (COMPARISON | SHORT | FLEET).items() if not it.peers},
 }

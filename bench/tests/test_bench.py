@@ -50,6 +50,7 @@ PEERS = {
     "failover": ["etcd"],
     "servers": ["etcd", "Consul"],
     "starved": ["etcd"],
+    "stalls": ["etcd"],
     "store-100": ["etcd"],
     "replay-100mib": ["JetStream"],
     "send": ["JetStream"],
@@ -178,9 +179,9 @@ def test_server_is_starved_only_for_the_second_figure(monkeypatch: pytest.Monkey
         pauses: list[float] = []
         monkeypatch.setattr(trial, "pause", await_cycle)
         monkeypatch.setattr(starved, "command_ms", lambda *_, count: sum(pauses))
-        monkeypatch.setattr(starved, "STOPPED", 1)
+        quota = starved.STARVED._replace(stopped=1)
 
-        assert starved.measure(trial, server, {"job": ["true"]}) == {"job": 0, "job_starved": 30}
+        assert starved.measure(trial, server, {"job": ["true"]}, quota) == {"job": 0, "job_starved": 30}
         assert not is_stopped()
 
 
