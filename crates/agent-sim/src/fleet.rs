@@ -328,6 +328,12 @@ impl Fleet {
         self.world.network().bar_calls(self.hosts[at].machine.ip);
     }
 
+    /// Gives all links of a machine this round trip. A heal does not undo that.
+    pub(crate) fn move_away(&mut self, at: usize, round_trip: Duration) {
+        self.note(at, "moves away");
+        self.world.network().move_away(self.hosts[at].machine.ip, round_trip / 2);
+    }
+
     /// Replaces a file in the data directory of a machine.
     pub(crate) fn write_data(&self, at: usize, name: &str, text: &str) {
         fs::write(self.data_dir(at).join(name), text).unwrap();

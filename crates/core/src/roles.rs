@@ -124,8 +124,7 @@ pub enum Command {
     KeepStorage,
     /// This [absent](Absent) member never returns. The members end their view to forget it, once they have a quorum.
     Retire(Name),
-    /// Whether the application is connected to a member that its clients can use. While it is not, a member that stalls
-    /// keeps its place (V15). Without this command, the node assumes that it is.
+    /// Has no effect. Only recordings have this.
     #[doc(hidden)]
     HasMember(bool),
 }

@@ -96,17 +96,11 @@ impl Node {
         self.shared().full_members.borrow().clone()
     }
 
-    /// Waits until this node wants to give up its place as unfit, or until it no longer does.
+    /// Waits until this member may soon give up its place as unfit, or until that risk has passed.
     #[doc(hidden)]
-    pub async fn wait_wants_to_yield(&self, wants: bool) {
-        let mut changes = self.shared().wants_to_yield.subscribe();
-        changes.wait_for(|now| *now == wants).await.expect("this handle keeps the sender");
-    }
-
-    /// Notes whether the application is connected to another member. Without one, this node keeps its place although it stalls.
-    #[doc(hidden)]
-    pub fn set_has_member(&self, has_member: bool) {
-        self.requests().send_now(Request::Roles(Command::HasMember(has_member)));
+    pub async fn wait_may_yield(&self, may_yield: bool) {
+        let mut changes = self.shared().may_yield.subscribe();
+        changes.wait_for(|now| *now == may_yield).await.expect("this handle keeps the sender");
     }
 
     /// Returns the newest plan that this node has heard of. On an observer, it may be out of date. A group that is not

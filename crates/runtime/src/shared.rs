@@ -67,8 +67,8 @@ pub(crate) struct Shared {
     pub(crate) unfitness: watch::Sender<Option<Unfitness>>,
     /// The members with full disks that the group keeps.
     pub(crate) full_members: watch::Sender<Vec<Name>>,
-    /// Whether the node wanted to give up its place as unfit at the last timer.
-    pub(crate) wants_to_yield: watch::Sender<bool>,
+    /// Whether the node was close to giving up its place as unfit at the last timer.
+    pub(crate) may_yield: watch::Sender<bool>,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -146,7 +146,7 @@ impl Shared {
             has_holds: watch::Sender::default(),
             unfitness: watch::Sender::default(),
             full_members: watch::Sender::default(),
-            wants_to_yield: watch::Sender::default(),
+            may_yield: watch::Sender::default(),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),

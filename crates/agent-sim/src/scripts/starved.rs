@@ -1,4 +1,5 @@
-//! A machine whose agent stalls again and again gives up its vote, unless the group needs it, and loses no lock by that.
+//! A machine whose agent stalls again and again gives up its vote, unless the group needs it.
+//! It loses no lock by that, unless it cannot connect to a member.
 
 use super::{before_start, on_fleet, under_load};
 use crate::{
@@ -8,9 +9,12 @@ use crate::{
     trial::Trial,
 };
 use roundelay_client::api::v1::{self, lock_event::Kind};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const STALLS: &str = "stalls again and again";
+/// A starved agent runs for less than this round trip, so each exchange with it waits for a stall.
+const FAR: Duration = millis(240);
 
 impl Fleet {
     fn has_member(&self, at: usize) -> bool {
@@ -40,6 +44,15 @@ impl Fleet {
             };
             timeout(secs(seconds), lost).await.is_err()
         })
+    }
+
+    /// Moves a machine away, lets a firewall drop its calls, and starves it.
+    fn starve_without_calls(&mut self, at: usize) {
+        self.move_away(at, FAR);
+        self.wait(secs(3));
+
+        self.bar_calls(at);
+        self.starve(at);
     }
 
     /// Returns three members and an observer that can be promoted, which is the last one.
@@ -140,18 +153,133 @@ fn hold_lasts_if_each_round_trip_costs_a_stall() {
 }
 
 #[test]
-fn starved_member_stays_until_it_can_call_another_one() {
+fn distant_starved_member_goes_as_early_as_a_near_one_and_keeps_its_hold() {
+    for round_trip in [Duration::ZERO, FAR] {
+        on_fleet(Setup::of(3), |fleet| {
+            let holder = fleet.hold(2, "service");
+            fleet.move_away(2, round_trip);
+            fleet.wait(secs(3));
+
+            fleet.starve(2);
+            fleet.wait(secs(14));
+            assert!(!fleet.has_member(2));
+
+            let position = fleet.send(0, "first");
+            fleet.wait(REPLACEMENT);
+            assert!(holder.is_running());
+            assert_eq!(fleet.send(2, "second"), position + 1);
+        });
+    }
+}
+
+#[test]
+fn hold_of_a_distant_starved_machine_outlasts_a_rolling_restart() {
     on_fleet(Setup::of(3), |fleet| {
         let holder = fleet.hold(2, "service");
+        fleet.move_away(2, FAR / 2);
+        fleet.wait(secs(3));
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+
+        for restarted in [0, 1] {
+            fleet.stop(&[restarted]);
+            fleet.wait(secs(15));
+            fleet.start_all(&[restarted]);
+            fleet.wait(REPLACEMENT);
+            assert!(holder.is_running() && !fleet.has_member(2));
+        }
+    });
+}
+
+#[test]
+fn crash_beside_a_distant_starved_member_stops_no_healthy_holder() {
+    before_start(Setup::of(3), |fleet| {
+        let [.., observer] = fleet.with_successor();
+        let holder = fleet.hold(0, "service");
+
+        fleet.starve_without_calls(2);
+        fleet.wait(secs(22));
+        fleet.kill(1);
+        fleet.wait(secs(20));
+        assert!(holder.is_running() && fleet.has_member(observer));
+    });
+}
+
+#[test]
+fn observer_of_a_distant_starved_member_gets_its_locks() {
+    before_start(Setup::of(3), |fleet| {
+        let [.., observer] = fleet.with_successor();
+        let starved = fleet.member_of(observer);
+
+        fleet.starve_without_calls(starved);
+        fleet.wait(secs(20));
+        assert!(fleet.time_job(observer) < secs(1));
+    });
+}
+
+#[test]
+fn stalls_of_a_distant_member_do_not_hide_its_slow_disk() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.starve_without_calls(2);
+        fleet.slow_down_disk(2, secs(6));
+        fleet.wait(secs(20));
+        assert!(fleet.time_job(0) < secs(1));
+    });
+}
+
+#[test]
+fn starved_member_that_cannot_call_stays_for_the_ordinary_lock_of_an_observer() {
+    before_start(Setup::of(3), |fleet| {
+        let [.., observer] = fleet.with_successor();
+        let starved = fleet.member_of(observer);
+        let holder = fleet.hold_ordinary(observer, 40);
+        fleet.wait(secs(1));
+
+        fleet.bar_calls(starved);
+        fleet.starve(starved);
+        assert!(fleet.join(holder));
+        fleet.wait(secs(10));
+        assert!(!fleet.has_member(starved));
+    });
+}
+
+#[test]
+fn unfit_member_that_cannot_call_loses_only_its_own_locks() {
+    for impair in [Fleet::starve, Fleet::fill_disk] {
+        on_fleet(Setup { storage: Storage::Durable, ..Setup::of(3) }, |fleet| {
+            let [healthy, unfit] = [0, 2].map(|at| fleet.hold(at, &format!("service{at}")));
+            fleet.wait(secs(3));
+
+            fleet.bar_calls(2);
+            impair(fleet, 2);
+            fleet.wait(REPLACEMENT);
+            fleet.send(0, "meanwhile");
+            assert!(!fleet.has_member(2) && !unfit.is_running());
+
+            // The machine recovers, and the firewall stays.
+            fleet.heal();
+            fleet.bar_calls(2);
+            fleet.wait(REPLACEMENT);
+            fleet.lock(2, "afterwards");
+            assert!(fleet.has_member(2) && healthy.is_running());
+        });
+    }
+}
+
+#[test]
+fn starved_witness_that_cannot_call_bears_a_rolling_restart() {
+    on_fleet(Setup::of(3), |fleet| {
         fleet.bar_calls(2);
         fleet.starve(2);
         fleet.wait(REPLACEMENT);
-        assert!(holder.is_running() && fleet.has_member(2));
 
-        fleet.heal();
-        fleet.starve(2);
-        fleet.wait(REPLACEMENT);
-        assert!(holder.is_running() && !fleet.has_member(2));
+        for (restarted, other) in [(0, 1), (1, 0)] {
+            fleet.stop(&[restarted]);
+            fleet.lock(other, "meanwhile");
+            fleet.start_all(&[restarted]);
+            fleet.wait(REPLACEMENT);
+            assert!(fleet.has_member(0) && fleet.has_member(1) && !fleet.has_member(2));
+        }
     });
 }
 
@@ -210,6 +338,7 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
             fleet.wait(REPLACEMENT);
             assert_eq!(fleet.judge.newest_view(), view, "{setup:?}");
             assert!(starved.iter().all(|at| !fleet.has_printed(*at, "observing")));
+            assert!(starved.iter().all(|at| !fleet.has_printed(*at, "cannot reach any member")));
         });
     }
 }

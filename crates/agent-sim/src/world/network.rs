@@ -39,6 +39,8 @@ pub(crate) struct Network {
     losses: BTreeMap<IpAddr, usize>,
     /// The time for one byte on each new connection from a machine to another one.
     byte_times: BTreeMap<IpAddr, Duration>,
+    /// The latency between a distant machine and all others.
+    distances: BTreeMap<IpAddr, Duration>,
     /// The stalls of open connections, each with the lossy machine and its peer. The fleet takes them after each step.
     pub(crate) stalls: Vec<([IpAddr; 2], Range<Duration>)>,
     latency: Duration,
@@ -74,6 +76,7 @@ impl Network {
             barred_callers: BTreeSet::new(),
             losses: BTreeMap::new(),
             byte_times: BTreeMap::new(),
+            distances: BTreeMap::new(),
             stalls: Vec::new(),
             latency,
             dice,
@@ -93,6 +96,16 @@ impl Network {
 
     pub(crate) fn bar_calls(&mut self, host: IpAddr) {
         self.barred_callers.insert(host);
+    }
+
+    /// Sets the latency of the present and later connections between a machine and all others.
+    pub(crate) fn move_away(&mut self, host: IpAddr, latency: Duration) {
+        self.distances.insert(host, latency);
+        for end in &mut self.ends {
+            if (end.owner.host == host) != (end.remote_host() == host) {
+                end.latency = latency;
+            }
+        }
     }
 
     /// Limits the rate of each connection that a machine has to other machines now.
@@ -243,8 +256,12 @@ impl Network {
         let port = (CALLER_PORTS + self.ends.len() % CALLER_PORTS) as u16;
         let local = SocketAddr::new(owner.source_ip(remote), port);
 
-        let is_local = local.ip() == remote.ip();
-        let latency = if is_local { Duration::ZERO } else { self.dice.up_to(self.latency) };
+        let distance = [local.ip(), remote.ip()].iter().find_map(|ip| self.distances.get(ip));
+        let latency = match distance {
+            _ if local.ip() == remote.ip() => Duration::ZERO,
+            Some(distance) => *distance,
+            None => self.dice.up_to(self.latency),
+        };
         self.add_end(End::new(owner, local, remote, latency))
     }
 

@@ -624,8 +624,8 @@ impl Executor {
         let state = self.stack().unfitness(self.now);
         self.shared.unfitness.send_if_modified(|known| std::mem::replace(known, state) != state);
 
-        let wants = self.stack().wants_to_yield(self.now);
-        self.shared.wants_to_yield.send_if_modified(|old| std::mem::replace(old, wants) != wants);
+        let may = self.stack().may_yield(self.now);
+        self.shared.may_yield.send_if_modified(|old| std::mem::replace(old, may) != may);
     }
 
     fn announce_full_members(&mut self) {

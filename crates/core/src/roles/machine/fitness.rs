@@ -75,14 +75,15 @@ impl Roles {
 
     /// Lets a member that stalls or has a full disk send its clients to other members, or serve them again.
     ///
-    /// Suppose A observes first, and dials B afterwards. Each round trip can cost it a stall, or a firewall drops the call.
-    /// Its holds would expire meanwhile. So A begins to yield only when it has a member.
+    /// Suppose A waited until it had a connection for its clients. A firewall may drop its calls, or each round trip may
+    /// cost it a stall. B and C would then wait for A without end, and a failure of B would stop the holders on C. So A
+    /// yields without a connection, too, although its own holds may expire.
     ///
     /// Suppose A has accused itself, stops stalling, and grants a lock at once. B and C may have endorsed the accusation
     /// already, and their next view would end that lock. So A serves nobody while it `is_accused`.
     pub(crate) fn update_yielding(&mut self, wants_to_go: bool, is_accused: bool, cx: &mut Cx<'_>) {
         match self.phase {
-            Phase::Member if wants_to_go && self.has_member => self.enter(Phase::Yielding, cx),
+            Phase::Member if wants_to_go => self.enter(Phase::Yielding, cx),
             Phase::Yielding if !wants_to_go && !is_accused => self.enter(Phase::Member, cx),
             _ => {}
         }
