@@ -14,6 +14,7 @@ mod witness;
 
 pub(crate) use excuse::Excuse;
 pub(crate) use fact::{Fact, Impairment};
+pub(crate) use outages::Silence;
 
 use crate::trace;
 use members::Members;

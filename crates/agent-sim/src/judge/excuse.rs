@@ -39,7 +39,7 @@ pub(crate) enum Excuse {
     /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
     RepeatedFailure,
     /// A holder has lost a lock that it had got while the disk of its machine was slow or full. If its agent
-    /// stops, the disk of another machine counts, too.
+    /// stops, the disk of another machine counts, too. On an observer, so does that of a member that is removed for it.
     HolderOnBadDisk,
     /// A holder has lost its lock, because its agent was removed, and cannot observe without a key.
     /// Or a member without a key keeps its vote with a full disk, so that the group refuses messages and values.

@@ -17,6 +17,8 @@ pub(super) struct Members {
     pub(super) names: Names,
     /// The member that decides a tie.
     first: String,
+    /// The excuse of the others while only the first member knows the view, because it has ended a view of two by itself.
+    unannounced: Option<Excuse>,
     /// Whether the view has admitted a member, whose log may not have caught up.
     has_newcomer: bool,
     /// The members that may not have caught up, each with the earliest start of its transfer.
@@ -47,9 +49,13 @@ impl Members {
     pub(super) fn on_view(&mut self, machine: &str, view: u64, list: &[&str]) -> Option<Names> {
         let remaining = &self.names & &self.with_memory;
         self.admit(&Names::from([machine.to_owned()]));
+        if view == self.view && machine != self.first {
+            self.unannounced = None;
+        }
         if view <= self.view {
             return None;
         }
+        self.unannounced = self.excuse_tie_rule().filter(|_| machine == self.first);
 
         let names: Names = list.iter().map(ToString::to_string).collect();
         let newcomers = &names - &self.names;
@@ -213,6 +219,10 @@ impl Members {
             return Some(Excuse::ViewOfTwo);
         }
 
+        if self.unannounced.is_some() && !required.contains(&self.first) {
+            return self.unannounced;
+        }
+
         let needs_sick =
             majority.is_empty() && !self.names.is_disjoint(&self.machines.with_bad_network());
         if is_left_behind && needs_sick && !self.pushed_out.is_empty() {
@@ -335,6 +345,15 @@ impl Members {
             .filter(|it| proposers.iter().any(|one| misses(one, it)))
             .cloned()
             .collect()
+    }
+
+    /// Returns the excuse for a wait for the first of two members, if that one can end the view without another vote.
+    fn excuse_tie_rule(&self) -> Option<Excuse> {
+        let excuse = match &self.witness {
+            None => Some(Excuse::ViewOfTwo),
+            Some(witness) => witness.awaits_copy().then_some(Excuse::OnlyCopyAbsent),
+        };
+        excuse.filter(|_| self.names.len() == 2)
     }
 
     /// Whether one of two members is away, and may be the only one that has caught up.

@@ -54,6 +54,22 @@ fn first_of_two_members_may_leave_two_fit_machines_behind() {
     assert_eq!(excuses, [None, Some(Excuse::ViewOfTwo)]);
 }
 
+#[test]
+fn view_of_three_excuses_a_wait_until_a_second_member_knows_it() {
+    let judge = Judge::of_three();
+    judge.expect_tie_rule();
+    judge.view(2, &["n0", "n1"]);
+    judge.view(3, &["n0", "n1", "n2"]);
+    assert_eq!(judge.excuse_standstill("n1", false), None);
+
+    judge.record_cut("n0", "n1");
+    judge.record_cut("n0", "n2");
+    assert_eq!(judge.excuse_standstill("n1", false), Some(Excuse::ViewOfTwo));
+
+    judge.record_view("n2", 3, &["n0", "n1", "n2"]);
+    assert_eq!(judge.excuse_standstill("n1", false), None);
+}
+
 /// Returns the judge of the members `n0` and `n1`, after these facts about `n2`.
 fn without_third(facts: &[Fact]) -> Rc<Judge> {
     let judge = Judge::of_three();

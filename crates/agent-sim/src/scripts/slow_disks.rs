@@ -1,6 +1,6 @@
 //! One slow disk stops nobody, and the group keeps the members that it cannot replace with better ones.
 
-use super::{before_start, on_fleet};
+use super::{OBSERVER, before_start, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Setup, Storage, calls},
     millis, secs, trace,
@@ -155,5 +155,21 @@ fn member_with_less_storage_than_one_other_gets_its_place_back() {
         fleet.heal();
         fleet.wait(secs(30));
         assert_eq!(fleet.view(0), view + 2);
+    });
+}
+
+#[test]
+fn removal_of_a_slow_member_stops_only_the_new_commands_of_its_observer() {
+    on_fleet(observed(), |fleet| {
+        let slow = fleet.member_of(OBSERVER);
+        let older = fleet.hold(OBSERVER, "older");
+        fleet.wait(secs(3));
+
+        fleet.slow_down_disk(slow, SLOW);
+        let _writer = fleet.hold((slow + 1) % 3, "other");
+        fleet.wait(secs(3));
+        let newer = fleet.hold(OBSERVER, "newer");
+        fleet.wait(secs(20));
+        assert_eq!([older.is_running(), newer.is_running()], [true, false]);
     });
 }

@@ -615,3 +615,37 @@ fn removed_member_renews_its_holds_soon_after_the_witness_has_returned() {
         });
     }
 }
+
+#[test]
+fn others_wait_for_a_member_that_admits_the_third_only_if_it_needs_no_witness() {
+    let cases = [
+        (durable(), &[2][..], None),
+        (durable(), &[2, 1][..], Some(Excuse::OnlyCopyAbsent)),
+        (Setup { has_key: false, ..durable() }, &[2][..], Some(Excuse::ViewOfTwo)),
+    ];
+
+    for (setup, stopped, excuse) in cases {
+        on_fleet(setup, |fleet| {
+            fleet.move_away(0, millis(100));
+            for at in stopped {
+                fleet.wait(secs(12));
+                fleet.stop(&[*at]);
+            }
+
+            fleet.wait(secs(3));
+            fleet.start(1);
+            await_members(fleet, &[0, 1]);
+            fleet.start(2);
+            await_members(fleet, &[0, 1, 2]);
+
+            // The decision has not crossed the link yet.
+            fleet.isolate(0);
+            fleet.wait(secs(20));
+            assert_eq!(fleet.judge.excuse_standstill("n1", false), excuse);
+            assert_eq!(fleet.time_job(1) < secs(20), excuse.is_none());
+
+            fleet.heal();
+            fleet.lock(1, "afterwards");
+        });
+    }
+}

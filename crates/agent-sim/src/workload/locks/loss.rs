@@ -3,7 +3,7 @@
 use super::Holder;
 use crate::{
     fleet::Setup,
-    judge::{Entry, Excuse, Fact, Impairment, Judge},
+    judge::{Entry, Excuse, Fact, Impairment, Judge, Silence},
     manual::{DEFAULT_TTL, OUTAGE_MARGIN, on_fastest_clock, on_slowest_clock},
     millis, trace,
 };
@@ -34,6 +34,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (began_in_stall(judge, holder), Excuse::NotYetAHold),
         (stopped_beside_stalls(judge, holder), Excuse::NotYetAHold),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
+        (began_on_slow_member(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
         (has_two_other_failures(judge, machine, last_renewal), Excuse::SecondFailure),
         (has_repeated_failure(judge, machine, last_renewal), Excuse::RepeatedFailure),
@@ -86,9 +87,13 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
 
     // One end of a broken link has to go, and can learn that before any member prints the view.
     let broken_links = [Impairment::CutOff, Impairment::FarEnd].map(Fact::Impaired);
+    let before_grant = granted.saturating_sub(AFTER_FAILURE);
+    let breaks_link =
+        |it: &Silence| it.peer == *machine && judge.was_member_since(&it.lossy, it.began);
 
     !is_on_member
-        || judge.has_hit(machine, granted.saturating_sub(AFTER_FAILURE), &broken_links)
+        || judge.has_hit(machine, before_grant, &broken_links)
+        || judge.silences(before_grant).iter().any(breaks_link)
         || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()
 }
@@ -128,6 +133,20 @@ fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {
         matches!(entry.fact, Fact::Impaired(Impairment::SlowDisk | Impairment::FullDisk))
             && (entry.machine == holder.machine || agent_stops)
     })
+}
+
+/// Whether an observer has got an ordinary lock beside a member with a slow disk, and the group has just removed that member.
+/// The simulation does not know the member of an observer.
+fn began_on_slow_member(judge: &Judge, holder: &Holder) -> bool {
+    let recently = holder.granted.max(trace::now().saturating_sub(LEASE));
+    let is_slow_and_removed = |it: &Entry| {
+        it.fact == Fact::Impaired(Impairment::SlowDisk)
+            && judge.has_hit(&it.machine, recently, &[Fact::Removed])
+    };
+
+    !holder.is_on_member
+        && holder.request.ttl.is_none()
+        && at_grant(judge, holder).iter().any(is_slow_and_removed)
 }
 
 /// Returns what has happened between the last repair before the grant, and a moment after the grant.

@@ -131,6 +131,44 @@ fn slow_disk_excuses_only_the_holders_that_began_on_it() {
 }
 
 #[test]
+fn slow_member_excuses_only_a_new_holder_on_an_observer_at_its_removal() {
+    let loss = |machine, request, removed_for: Option<u64>| {
+        let locks = locks();
+        locks.judge.record("n3", Fact::Started);
+        locks.judge.record("n1", Fact::Impaired(Impairment::SlowDisk));
+        trace::advance(secs(5));
+        let holder = locks.on_grant(machine, Request { asked: trace::now(), ..request }, 1, None);
+
+        if let Some(seconds) = removed_for {
+            locks.judge.view(2, &["n0", "n2"]);
+            trace::advance(secs(seconds));
+        }
+        locks.on_loss(&holder, "lost");
+        locks.judge
+    };
+
+    loss("n3", WRITER, Some(1)).expect_excuses(&[Excuse::HolderOnBadDisk]);
+    loss("n3", WRITER, None).expect_violation("lost");
+    loss("n3", WRITER, Some(6)).expect_violation("lost");
+    loss("n3", SERVICE, Some(1)).expect_violation("lost");
+    loss("n0", WRITER, Some(1)).expect_violation("lost");
+}
+
+#[test]
+fn silent_link_excuses_a_new_holder_at_its_end_before_the_view_is_printed() {
+    let locks = locks();
+    let holders = [("n0", 1), ("n2", 2)].map(|(at, fence)| locks.on_grant(at, READER, fence, None));
+    locks.judge.record("n1", Fact::Impaired(Impairment::PacketLoss));
+    locks.judge.record_stall("n1", "n2", trace::now()..trace::now() + secs(4));
+    trace::advance(secs(4));
+
+    locks.on_loss(&holders[1], "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&holders[0], "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
 fn stalls_of_another_member_excuse_no_holder() {
     let starved = |machine| [(machine, Fact::Impaired(Impairment::Starved))];
     loss_after(&starved("n0"), &[], true).expect_excuses(&[Excuse::NotYetAHold]);
