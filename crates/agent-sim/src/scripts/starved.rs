@@ -245,7 +245,9 @@ fn starved_member_that_cannot_call_stays_for_the_ordinary_lock_of_an_observer() 
 
 #[test]
 fn unfit_member_that_cannot_call_loses_only_its_own_locks() {
-    for impair in [Fleet::starve, Fleet::fill_disk] {
+    for (impair, cause) in
+        [(Fleet::starve as fn(&mut Fleet, usize), STALLS), (Fleet::fill_disk, "full")]
+    {
         on_fleet(Setup { storage: Storage::Durable, ..Setup::of(3) }, |fleet| {
             let [healthy, unfit] = [0, 2].map(|at| fleet.hold(at, &format!("service{at}")));
             fleet.wait(secs(3));
@@ -255,6 +257,8 @@ fn unfit_member_that_cannot_call_loses_only_its_own_locks() {
             fleet.wait(REPLACEMENT);
             fleet.send(0, "meanwhile");
             assert!(!fleet.has_member(2) && !unfit.is_running());
+            assert!(fleet.has_printed(2, "cannot reach any member"));
+            assert!(fleet.doctor(2).unwrap().iter().any(|finding| finding.contains(cause)));
 
             // The machine recovers, and the firewall stays.
             fleet.heal();
