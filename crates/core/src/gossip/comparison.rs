@@ -6,7 +6,7 @@
 
 use super::{
     Compared, Member, Message,
-    digest::{DIGEST_ENTRIES, send_digest},
+    digest::{DIGEST_ENTRIES, Purpose, send_digest},
     effects::{Cx, send},
     hash_tree::{HashTree, ids},
     membership::{Members, Membership, RECORDS_MAX},
@@ -168,13 +168,13 @@ pub(super) fn send_difference(to: NodeId, shared: &Shared, cx: &mut Cx<'_>) {
 
     let listed = shared.store.listed();
     let news = listed.filter(|(origin, sequences)| !neighbor.has_all(*origin, sequences));
-    send_digest(&[to], news, false, cx);
+    send_digest(&[to], news, Purpose::Answer, cx);
 }
 
 /// Finds the differences from a neighbour that has other rumors.
 fn compare_rumors(with: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
     if shared.store.origins() <= DIGEST_ENTRIES {
-        send_digest(&[with], shared.store.listed(), true, cx);
+        send_digest(&[with], shared.store.listed(), Purpose::Question, cx);
     } else {
         confirm_rumors_of(with, &shared.store, cx); // It may be waiting for a confirmation.
         ByParts::of_rumors(with, shared).begin(cx);
@@ -183,7 +183,7 @@ fn compare_rumors(with: NodeId, shared: &mut Shared, cx: &mut Cx<'_>) {
 
 /// Tells a neighbour which of its own rumors this node has.
 fn confirm_rumors_of(peer: NodeId, store: &Store, cx: &mut Cx<'_>) {
-    send_digest(&[peer], store.listed_among(peer..=peer), false, cx);
+    send_digest(&[peer], store.listed_among(peer..=peer), Purpose::Announcement, cx);
 }
 
 /// One step of a comparison by the hashes of parts.
@@ -307,6 +307,6 @@ fn send_streams(to: NodeId, parts: &[u32], store: &Store, cx: &mut Cx<'_>) -> us
     let streams = parts.iter().flat_map(|part| store.listed_among(ids(*part)));
     let streams: Vec<_> = streams.collect();
 
-    send_digest(&[to], streams.iter().copied(), false, cx);
+    send_digest(&[to], streams.iter().copied(), Purpose::Answer, cx);
     streams.len()
 }

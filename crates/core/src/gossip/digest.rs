@@ -11,11 +11,22 @@ use alloc::vec::Vec;
 /// Maximum number of entries (streams and ranges) in a digest.
 pub(super) const DIGEST_ENTRIES: usize = 1024;
 
-/// Describes streams, in messages of limited size. With `answer`, the last one asks for an answer.
+/// The reason for a digest, which determines its last message.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose {
+    /// Describes some streams, and says nothing about the others.
+    Announcement,
+    /// Describes all streams, and asks what the receiver has beyond them.
+    Question,
+    /// Describes all streams in which the receiver may lack rumors.
+    Answer,
+}
+
+/// Describes streams, in messages of limited size.
 pub(super) fn send_digest<'a>(
     to: &[NodeId],
     streams: impl Iterator<Item = (Origin, &'a SequenceSet)>,
-    answer: bool,
+    purpose: Purpose,
     cx: &mut Cx<'_>,
 ) {
     let mut part = Vec::new();
@@ -41,7 +52,13 @@ pub(super) fn send_digest<'a>(
         part.push(have);
     }
 
-    if !part.is_empty() {
-        send(to, Message::Digest { have: part, answer }, cx);
-    }
+    // A comparison needs even an empty digest. A node that has just started would otherwise ask
+    // for nothing, and one whose neighbour has no news could not tell that it has caught up.
+    let last = match purpose {
+        Purpose::Announcement if part.is_empty() => return,
+        Purpose::Announcement => Message::Digest { have: part, answer: false },
+        Purpose::Question => Message::Digest { have: part, answer: true },
+        Purpose::Answer => Message::Difference(part),
+    };
+    send(to, last, cx);
 }

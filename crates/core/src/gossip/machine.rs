@@ -100,7 +100,14 @@ impl Gossip {
                     membership.as_ref().is_some_and(|it| it.members().get(from).is_some());
                 comparison::on_hash(from, hash, is_report, repair, shared, cx);
             }
-            Message::Digest { have, answer } => self.on_digest(from, have, answer, cx),
+            Message::Digest { have, answer: false } => {
+                self.on_digest(from, have, LinkState::Synced, cx);
+            }
+            Message::Digest { have, answer: true } => {
+                self.on_digest(from, have, LinkState::Listed, cx);
+                comparison::send_difference(from, &self.shared, cx);
+            }
+            Message::Difference(have) => self.on_digest(from, have, LinkState::Listed, cx),
             Message::Parts { what, parts, answer } => {
                 comparison::on_parts(from, what, &parts, answer, membership.as_mut(), shared, cx);
             }
@@ -333,7 +340,7 @@ impl Gossip {
             Strategy::Direct if from == origin.node => {
                 let was_complete = self.repair.missing().total() == 0;
                 let have = Have { origin, up_to: sequence + 1, beyond: Vec::new() };
-                self.on_digest(from, alloc::vec![have], false, cx);
+                self.on_digest(from, alloc::vec![have], LinkState::Synced, cx);
 
                 if was_complete && self.repair.missing().total() > LOST_MAX {
                     // Rumors of other nodes on its side are probably missing, too.
@@ -345,20 +352,16 @@ impl Gossip {
         }
     }
 
-    /// A neighbour has described what it has. Requests what is missing here.
-    fn on_digest(&mut self, from: NodeId, have: Vec<Have>, answer: bool, cx: &mut Cx<'_>) {
+    /// A neighbour has described what it has. Requests what is missing here, and advances its link.
+    fn on_digest(&mut self, from: NodeId, have: Vec<Have>, link: LinkState, cx: &mut Cx<'_>) {
         for have in have {
             self.on_have(from, have, cx);
         }
 
         if let Some(neighbor) = self.shared.neighbors.get_mut(from) {
-            neighbor.advance(LinkState::Synced);
+            neighbor.advance(link);
         }
         self.repair.arm(cx);
-
-        if answer {
-            comparison::send_difference(from, &self.shared, cx);
-        }
     }
 
     /// Notes what a neighbour has of one stream, and which of those rumors are missing here.

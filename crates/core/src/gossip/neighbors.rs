@@ -52,6 +52,8 @@ pub(super) enum LinkState {
     /// A digest has arrived since the link came up. Rumors announced from now on may be on their
     /// way, while those in the first digest are not.
     Synced,
+    /// The peer has also listed all its rumors that this node may lack.
+    Listed,
 }
 
 impl NeighborTable {
@@ -184,7 +186,7 @@ impl Neighbor {
     }
 
     pub(super) fn is_synced(&self) -> bool {
-        self.link == LinkState::Synced
+        self.link >= LinkState::Synced
     }
 
     pub(super) fn connect(&mut self) {
@@ -277,9 +279,12 @@ impl Neighbor {
 
     // ---- Comparisons ----
 
-    /// Whether it has shown which rumors it has, by a digest or an equal hash.
+    /// Whether it has shown all its rumors, by an equal hash or a complete list.
     pub(super) fn has_compared(&self) -> bool {
-        self.had_equal_hash() || self.is_synced()
+        // Other digests do not count. Suppose A publishes a message and restarts, and B then
+        // announces a rumor of C. If A took that for all that B has, it would count as caught up
+        // without its own message, and publish the repetition of the call as a second copy.
+        self.had_equal_hash() || self.link == LinkState::Listed
     }
 
     pub(super) fn had_equal_hash(&self) -> bool {

@@ -293,7 +293,7 @@ fn kind(message: &Message) -> &'static str {
         Message::Rumor(rumor) if rumor.sequence > 0 => "rumor",
         Message::Prune => "prune",
         Message::Hash(_) => "hash",
-        Message::Digest { .. } => "digest",
+        Message::Digest { .. } | Message::Difference(_) => "digest",
         Message::Want { .. } => "want",
         Message::Forgotten(_) => "forgotten",
         Message::Delegated { .. } => "delegated",

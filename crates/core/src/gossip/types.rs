@@ -432,6 +432,9 @@ pub enum Message {
     WantReceipt(Have),
     /// The messages of that stream that have arrived at the sender with all their chunks.
     Receipt(Have),
+    /// The last digest of an answer in a comparison, even an empty one. The sender has now listed
+    /// all its rumors that the receiver may lack.
+    Difference(Vec<Have>),
 }
 
 impl Message {

@@ -1773,7 +1773,7 @@ pub struct KeptHold {
 pub struct Gossip {
     #[prost(
         oneof = "gossip::Body",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
     )]
     pub body: ::core::option::Option<gossip::Body>,
 }
@@ -1822,6 +1822,8 @@ pub mod gossip {
         WantReceipt(super::Have),
         #[prost(message, tag = "20")]
         Receipt(super::Have),
+        #[prost(message, tag = "21")]
+        Difference(super::Difference),
     }
 }
 /// Consecutive rumors of one origin.
@@ -2021,6 +2023,12 @@ pub struct Digest {
     pub have: ::prost::alloc::vec::Vec<Have>,
     #[prost(bool, tag = "2")]
     pub answer: bool,
+}
+/// The last digest of an answer in a comparison. It may be empty.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Difference {
+    #[prost(message, repeated, tag = "1")]
+    pub have: ::prost::alloc::vec::Vec<Have>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Have {

@@ -355,6 +355,9 @@ fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Me
         Body::Digest(v1::Digest { have, answer }) => {
             Core::Digest { have: have.into_iter().map(to_have).collect::<Checked<_>>()?, answer }
         }
+        Body::Difference(v1::Difference { have }) => {
+            Core::Difference(have.into_iter().map(to_have).collect::<Checked<_>>()?)
+        }
         Body::WantReceipt(have) => Core::WantReceipt(to_have(have)?),
         Body::Receipt(have) => Core::Receipt(to_have(have)?),
         Body::Want(ranges) => Core::Want { ranges: to_ranges(ranges)?, together: true },

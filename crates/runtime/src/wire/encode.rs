@@ -301,6 +301,9 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
         Core::Digest { ref have, answer } => {
             Body::Digest(v1::Digest { have: have.iter().map(from_have).collect(), answer })
         }
+        Core::Difference(ref have) => {
+            Body::Difference(v1::Difference { have: have.iter().map(from_have).collect() })
+        }
         Core::WantReceipt(ref have) => Body::WantReceipt(from_have(have)),
         Core::Receipt(ref have) => Body::Receipt(from_have(have)),
         Core::Want { ref ranges, .. } => Body::Want(from_ranges(ranges)),

@@ -63,7 +63,9 @@ impl Peer for Gossip {
             Message::Ping { .. } | Message::Ack { .. } => (0, 16),
             Message::Parts { parts, .. } => (0, 12 * parts.len()),
             Message::Known { .. } => (0, ORIGIN + 8),
-            Message::Digest { have, .. } => (0, have.iter().map(have_bytes).sum()),
+            Message::Digest { have, .. } | Message::Difference(have) => {
+                (0, have.iter().map(have_bytes).sum())
+            }
             Message::WantReceipt(have) | Message::Receipt(have) => (0, have_bytes(have)),
             Message::Want { ranges, .. } | Message::Forgotten(ranges) => {
                 (0, ranges.len() * (ORIGIN + 16))

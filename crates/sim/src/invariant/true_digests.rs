@@ -75,7 +75,7 @@ impl TrueDigests {
 
     fn on_send(&self, who: Instance, message: &Message) -> Checked {
         match message {
-            Message::Digest { have, .. } => {
+            Message::Digest { have, .. } | Message::Difference(have) => {
                 for Have { origin, up_to, beyond } in have {
                     if let Some(last) = up_to.checked_sub(1) {
                         self.expect_known(who, *origin, 0, last)?;

@@ -211,12 +211,9 @@ impl Wording<'_> {
                 format!("known: rumor {sequence} of {}", self.origin(*origin))
             }
             M::Hash(_) => "hash of all rumors".into(),
-            M::Digest { have, answer } => {
-                let have =
-                    have.iter().map(|h| format!("{} below {}", self.origin(h.origin), h.up_to));
-                let answer = if *answer { "; asks for yours" } else { "" };
-                format!("digest: has {}{answer}", list(have, ", "))
-            }
+            M::Digest { have, answer: true } => format!("{}; asks for yours", self.digest(have)),
+            M::Difference(have) if have.is_empty() => "difference: none".into(),
+            M::Digest { have, .. } | M::Difference(have) => self.digest(have),
             M::WantReceipt(have) => format!("want a receipt for {}", self.origin(have.origin)),
             M::Receipt(have) => {
                 format!("receipt: {} below {}", self.origin(have.origin), have.up_to)
@@ -241,6 +238,15 @@ impl Wording<'_> {
                 format!("rumor {sequence} of {origin}, chunk {chunk} of {count}: {text}")
             }
         }
+    }
+
+    fn digest(self, have: &[gossip::Have]) -> String {
+        if have.is_empty() {
+            return "digest: has nothing".into();
+        }
+
+        let have = have.iter().map(|it| format!("{} below {}", self.origin(it.origin), it.up_to));
+        format!("digest: has {}", list(have, ", "))
     }
 
     fn ranges(self, ranges: &[gossip::Range]) -> String {

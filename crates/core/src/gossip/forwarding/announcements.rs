@@ -3,7 +3,7 @@
 use crate::{
     gossip::{
         Origin, Timer,
-        digest::send_digest,
+        digest::{Purpose, send_digest},
         effects::{Alarm, Cx},
         neighbors::Neighbor,
         shared::Shared,
@@ -56,7 +56,8 @@ impl Announcements {
 
         for (origins, peers) in digests {
             let stream = |origin| Some((origin, shared.store.known(origin)?));
-            send_digest(&peers, origins.into_iter().filter_map(stream), false, cx);
+            let streams = origins.into_iter().filter_map(stream);
+            send_digest(&peers, streams, Purpose::Announcement, cx);
         }
     }
 

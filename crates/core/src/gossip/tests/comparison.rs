@@ -43,7 +43,7 @@ impl Pair {
                 self.entries += match &message {
                     Message::Parts { parts, .. } => parts.len(),
                     Message::Members { members, .. } => members.len(),
-                    Message::Digest { have, .. } => have.len(),
+                    Message::Digest { have, .. } | Message::Difference(have) => have.len(),
                     _ => 1,
                 };
                 queue.push_back((1 - from, self.nodes[1 - from].receive(from, message)));
@@ -184,4 +184,85 @@ fn watcher_without_news_lets_a_neighbor_catch_up() {
     let mut is_answered =
         || sent_to(1, watcher.receive(1, report.clone())).any(|it| it == Message::Hash(hash));
     assert_eq!([is_answered(), is_answered()], [true, false]);
+}
+
+/// A node that has just started, and to which node 1 has sent only its greeting.
+fn greeted_node(hash: u64) -> (TestNode, Effects) {
+    let mut node = TestNode::new(Config { origins_max: 2 * PUBLISHERS, ..joined(name(0)) }, &[]);
+    node.link_up(1);
+    let effects = node.receive(1, Message::greeting(hash, true));
+    (node, effects)
+}
+
+#[test]
+fn announcement_is_no_comparison() {
+    let (mut node, _) = greeted_node(7);
+    for message in [digest(9, 2), record(9, 1), rumor(9, 1, 1)] {
+        node.receive(1, message);
+    }
+    assert_eq!(node.status().missing, 0);
+    assert!(!node.gossip.has_caught_up());
+
+    let have = vec![Have { origin: origin(9), up_to: 2, beyond: vec![] }];
+    node.receive(1, Message::Digest { have, answer: true });
+    assert!(node.gossip.has_caught_up());
+}
+
+/// The greeting of the new node has arrived before the link was up, and gets no digest.
+#[test]
+fn node_without_rumors_asks_for_those_of_its_neighbor() {
+    let mut neighbor = TestNode::new(joined(name(1)), &[]);
+    neighbor.publish(HELLO);
+    neighbor.link_up(0);
+
+    let (node, effects) = greeted_node(neighbor.hash());
+    let mut pair = Pair { nodes: [node, neighbor], entries: 0, records: 0 };
+    pair.exchange(0, effects);
+    assert!(pair.nodes[0].gossip.misses_rumors());
+
+    let requests = pair.nodes[0].timer(Timer::Want, 0);
+    pair.exchange(0, requests);
+    assert!(pair.nodes.iter().all(|node| node.gossip.has_caught_up()));
+}
+
+#[test]
+fn only_the_end_of_a_long_answer_completes_a_comparison() {
+    let mut neighbor = informed_node(1);
+    let (mut node, _) = greeted_node(neighbor.hash());
+
+    let question = Message::Digest { have: vec![], answer: true };
+    let has_compared = |message| {
+        node.receive(1, message);
+        node.gossip.shared.neighbors.get(peer(1)).unwrap().has_compared()
+    };
+    let steps: Vec<bool> = sent_to(0, neighbor.receive(0, question)).map(has_compared).collect();
+    assert_eq!(steps, [false, true]);
+}
+
+/// One node has nothing that the other one lacks. The larger pair compares by parts.
+#[test]
+fn both_ends_learn_that_a_comparison_is_complete() {
+    fn small_node(n: usize) -> TestNode {
+        let mut node = TestNode::new(joined(name(n)), &[]);
+        node.link_up(SOURCE);
+        node.receive(SOURCE, rumor(2, 1, 1));
+        node.link_up(1 - n);
+        node
+    }
+
+    for new_node in [small_node, informed_node] {
+        for from in [0, 1] {
+            let mut pair = Pair { nodes: [0, 1].map(new_node), entries: 0, records: 0 };
+            pair.nodes[0].receive(SOURCE, rumor(MEMBERS - 1, 1, 1));
+
+            let hash = pair.nodes[from].hash();
+            let effects = pair.nodes[1 - from].receive(from, Message::Hash(hash));
+            pair.exchange(1 - from, effects);
+
+            for (n, node) in pair.nodes.iter().enumerate() {
+                let neighbor = node.gossip.shared.neighbors.get(peer(1 - n)).unwrap();
+                assert!(neighbor.has_compared(), "node {n}, after the hash of node {from}");
+            }
+        }
+    }
 }

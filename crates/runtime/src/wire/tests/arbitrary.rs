@@ -329,7 +329,7 @@ impl Random {
         let [round, hops] = self.numbers().map(|number| number as u32);
         let inquiry = gossip::Inquiry { origin, sequence, round, hops };
 
-        match self.below(20) {
+        match self.below(21) {
             0 => Message::Neighbor { hash, answer, by_parts: true },
             1 => Message::Rumor(self.rumor()),
             2 => Message::Delegated { level, rumor: self.rumor() },
@@ -358,6 +358,7 @@ impl Random {
             }
             17 => Message::WantReceipt(self.have()),
             18 => Message::Receipt(self.have()),
+            19 => Message::Difference(self.list(0..=20, Self::have)),
             _ => {
                 let what = self.pick(&[Compared::Rumors, Compared::Members]);
                 let parts = self.list(0..=20, |random| (random.number() as u32, random.number()));
