@@ -25,6 +25,8 @@ pub const PROGRESS_INTERVAL: Duration = Duration::from_millis(1250);
 const PAUSE_MIN: Duration = Duration::from_secs(3);
 /// After such a pause, the agent waits at least this long for missed news.
 const RESUME_TIME: Duration = Duration::from_secs(1);
+/// After its start, the agent waits this long for its group, before it makes do with its neighbours.
+const CONNECT_TIME: Duration = Duration::from_secs(2);
 /// News that is on its way for a shorter time is no reason for doubt.
 const LAG_MAX: Duration = Duration::from_secs(1);
 /// Agents with a group key refuse each other if their clocks differ by more than this.
@@ -58,7 +60,11 @@ pub struct Readiness {
     reported: Time,
     /// After a pause, missed news may still be on its way until this time.
     resumes_until: Time,
+    /// Until this time, an agent without its group may just not have reached it yet.
+    connects_until: Time,
     catch_up: Option<CatchUp>,
+    /// Whether it has once had all rumors of an informed neighbour (A7).
+    has_earlier_rumors: bool,
     has_been_connected: bool,
     /// Whether the agent has lost its connection since it last began to catch up.
     was_cut_off: bool,
@@ -74,6 +80,7 @@ impl Readiness {
             alone_until: creates_alone.then(|| now + DISCOVERY_TIME),
             is_stateless,
             reported: now,
+            connects_until: now + CONNECT_TIME,
             catch_up: Some(CatchUp::new(now, true)),
             ..Self::default()
         }
@@ -167,6 +174,10 @@ impl Readiness {
         let has_source = facts.path == Path::Own || progress.has_source;
         self.is_stale |= !is_connected || !has_source || self.was_cut_off || was_paused;
 
+        // Without a neighbour, no rumor is missing. Suppose A restarts, B lists its rumors, and their link breaks before
+        // A has fetched them. If A counted as caught up, it would publish the repetition of a call as a second copy.
+        self.has_earlier_rumors |= progress.has_rumors && progress.has_rumor_source;
+
         // All that the node knows about its neighbours may be from before the outage.
         if was_paused || (is_connected && take(&mut self.was_cut_off)) {
             let was_off = was_paused || self.catch_up.is_some_and(|it| it.was_off);
@@ -181,8 +192,11 @@ impl Readiness {
         }
 
         // Without its group, the agent makes do with what its neighbours have. It catches up again later.
-        let has_all = progress.is_informed && progress.has_rumors && !progress.misses_values;
-        let expects_more = (is_connected && self.is_stale) || self.is_searching(facts);
+        // It does not do so right after its start: its first neighbour may have just started, too, and still lack rumors.
+        let awaits_group = is_connected || now < self.connects_until;
+        let has_rumors = progress.has_rumors && (self.has_earlier_rumors || facts.members == 1);
+        let has_all = progress.is_informed && has_rumors && !progress.misses_values;
+        let expects_more = (awaits_group && self.is_stale) || self.is_searching(facts);
         if has_compared && has_all && !expects_more {
             self.catch_up = None;
             self.was_cut_off |= !is_connected;
@@ -257,6 +271,11 @@ impl Readiness {
         Reason::Behind.when(catch_up.was_off)
     }
 
+    /// Returns whether another agent has supplied the rumors from before the start. The only member catches up without one.
+    pub fn has_earlier_rumors(&self) -> bool {
+        self.has_earlier_rumors
+    }
+
     /// Returns whether the neighbours must not rely on the values of this agent. Only [`Self::on_progress`] changes that.
     pub fn is_stale(&self) -> bool {
         self.is_stale
@@ -269,7 +288,8 @@ impl Readiness {
 
     /// Returns when to call [`Self::on_progress`] again, because a wait that delays the catch-up ends.
     pub fn next_timer(&self, now: Time) -> Option<Time> {
-        self.alone_until.into_iter().chain([self.resumes_until]).filter(|time| now < *time).min()
+        let ends = self.alone_until.into_iter().chain([self.resumes_until, self.connects_until]);
+        ends.filter(|time| now < *time).min()
     }
 
     /// Returns whether the node has had a view.

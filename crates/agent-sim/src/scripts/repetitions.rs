@@ -6,7 +6,7 @@ use crate::{
     manual::RESTART_MAX,
     millis, secs,
 };
-use roundelay_client::ErrorKind;
+use roundelay_client::{Audience, ErrorKind};
 
 #[test]
 fn waiting_calls_get_the_whole_time_for_each_restart() {
@@ -68,6 +68,41 @@ fn release_that_may_have_worked_succeeds_within_its_limit() {
                 client.with_timeout(secs(60)).release("a", &hold.id).await.unwrap_err()
             });
             assert_eq!(again.kind(), ErrorKind::Lost);
+        });
+    }
+}
+
+/// Another agent restarts just before the observer. That causes announcements, and neighbours that lack messages.
+/// After a crash, the first link of the observer may also break before it has fetched anything.
+#[test]
+fn restarted_observer_finds_its_earlier_message() {
+    let kill: fn(&mut Fleet, usize) = Fleet::kill;
+    let stop: fn(&mut Fleet, usize) = |fleet, at| fleet.stop(&[at]);
+
+    for (members, other, end, latency) in [(1, 2, kill, 50), (3, 0, kill, 20), (3, 0, stop, 20)] {
+        let observer = members;
+        let publish = |fleet: &mut Fleet, id: String| {
+            fleet.call(observer, async move |client| {
+                client.publish("news", "text").id(&id).await.unwrap().repeated
+            })
+        };
+
+        on_fleet(Setup { latency: millis(latency), observers: 2, ..Setup::of(members) }, |fleet| {
+            for delay in (10..260).step_by(20) {
+                assert!(!publish(fleet, delay.to_string()));
+
+                end(fleet, other);
+                fleet.start(other);
+                fleet.spawn(other, async {
+                    connect().await.publish("other", "text").wait(Audience::Nodes(1)).await
+                });
+                fleet.wait(millis(delay));
+
+                fleet.kill(observer);
+                fleet.start(observer);
+                assert!(publish(fleet, delay.to_string()), "a second copy after {delay} ms");
+                fleet.wait(secs(3));
+            }
         });
     }
 }

@@ -60,9 +60,8 @@ impl Publisher {
             }
 
             // A local subscriber may have had the first copy, which has ended with the agent. A value is on disk.
-            let gossip = messages.node.brief_status().await.gossip;
-            let has_witness = has_caught_up && gossip.is_some_and(|it| !it.neighbors.is_empty());
-            if id.repetition.is_some() && retention == Retention::None && !has_witness {
+            let needs_others = id.repetition.is_some() && retention == Retention::None;
+            if needs_others && !(has_caught_up && messages.has_rumors_of_others().await) {
                 return Err(undecidable("no other agent can tell whether it has arrived"));
             }
         }
@@ -290,6 +289,16 @@ impl Messages {
             had_no_value,
             version: Bytes::new(),
         })
+    }
+
+    /// Whether this agent has a neighbour, and the log has what another agent has kept from before the start of this one.
+    async fn has_rumors_of_others(&self) -> bool {
+        let has_earlier = self.group.read(|readiness, _| readiness.has_earlier_rumors());
+        // The node may have got them only just now.
+        drop(self.rumors.open().await);
+
+        let gossip = self.node.brief_status().await.gossip;
+        has_earlier && gossip.is_some_and(|it| !it.neighbors.is_empty())
     }
 
     async fn change_value(

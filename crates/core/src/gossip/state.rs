@@ -176,11 +176,16 @@ impl Gossip {
         settled.filter(|(_, last)| *last > 0)
     }
 
-    /// Whether all neighbours that respond have shown their rumors, and none of these is missing here.
+    /// Whether all neighbours that respond have shown all their rumors, and none of these is missing here.
     pub(crate) fn has_caught_up(&self) -> bool {
         let neighbors = self.shared.neighbors.active().map(|(_, neighbor)| neighbor);
         let has_compared = neighbors.filter(|it| it.is_responsive()).all(Neighbor::has_compared);
         has_compared && !self.misses_rumors()
+    }
+
+    /// Whether this peer is a neighbour, and has shown all its rumors since its link came up.
+    pub(crate) fn has_compared_with(&self, peer: NodeId) -> bool {
+        self.shared.neighbors.get(peer).is_some_and(|it| it.is_active() && it.has_compared())
     }
 
     pub(crate) fn misses_rumors(&self) -> bool {

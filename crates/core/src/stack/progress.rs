@@ -33,6 +33,8 @@ pub struct Progress {
     pub changes: u64,
     /// Whether it has all rumors that its neighbours have announced.
     pub has_rumors: bool,
+    /// Whether an informed neighbour has shown it all its rumors on the current link, or all other members have.
+    pub has_rumor_source: bool,
     /// Whether it is fetching rumors.
     pub fetches_rumors: bool,
     /// Whether all members have handed it their job records (J15).
@@ -76,6 +78,7 @@ impl Stack {
             misses_values: values.is_some_and(Values::misses_values),
             changes: values.map_or(0, |it| it.table().end()),
             has_rumors: gossip.is_none_or(Gossip::has_caught_up),
+            has_rumor_source: self.has_rumor_source(),
             fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),
             has_jobs: self.scheduler().is_none_or(Scheduler::has_all),
             has_steady_view: change.is_some_and(|it| it.is_steady() && it.has_majority_caught_up())
@@ -98,6 +101,16 @@ impl Stack {
         members.extend(self.scheduler().into_iter().flat_map(Scheduler::awaited_members));
         members.extend(self.holds().into_iter().flat_map(Holds::awaited_members));
         members.into_iter().filter(|member| *member != self.id).collect()
+    }
+
+    /// Members that start together count for each other, as they do for values (K6).
+    fn has_rumor_source(&self) -> bool {
+        let Some((values, gossip)) = self.values().zip(self.gossip()) else { return true };
+        let has_compared = |peer| gossip.has_compared_with(peer);
+
+        let mut others = self.view_members().filter(|member| *member != self.id).peekable();
+        values.informed_peers().any(has_compared)
+            || (others.peek().is_some() && others.all(has_compared))
     }
 
     fn view_position(&self) -> Option<u64> {

@@ -133,6 +133,12 @@ impl Values {
         self.peers.iter().filter(|(_, peer)| peer.is_source).map(|(id, _)| *id)
     }
 
+    /// The peers that have said that they are informed (K6).
+    pub(crate) fn informed_peers(&self) -> impl Iterator<Item = NodeId> {
+        let is_informed = |peer: &Peer| peer.summary.is_some_and(|it| it.is_informed);
+        self.peers.iter().filter(move |(_, peer)| is_informed(peer)).map(|(id, _)| *id)
+    }
+
     pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
         self.peers.keys().copied()
     }

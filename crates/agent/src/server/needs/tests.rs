@@ -162,6 +162,7 @@ impl Agent {
         progress.has_compared = true;
         progress.has_source = true;
         progress.has_rumors = true;
+        progress.has_rumor_source = true;
         progress.has_jobs = true;
 
         let facts = Facts { members: if creates_alone { 1 } else { 3 }, ..Facts::default() };
