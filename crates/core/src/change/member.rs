@@ -200,13 +200,13 @@ impl MemberState {
         // Suppose A loses packets, and its link to B stalls. Without this, the later end would go, and that is the healthy B.
         let late = self.connectivity.late;
         let suspects = self.suspects.positions(self.view());
-        let keep = self.connectivity.fully_connected(heard, among, late, suspects);
 
-        if late | suspects == 0 || keep.count_ones() as usize >= self.view().majority() {
-            keep
-        } else {
-            self.connectivity.fully_connected(heard, among, 0, 0)
-        }
+        let select =
+            |(late, suspects)| self.connectivity.fully_connected(heard, among, late, suspects);
+        let has_majority = |keep: &u64| keep.count_ones() as usize >= self.view().majority();
+
+        let mut preferred = [(late, suspects), (0, suspects)].into_iter().map(select);
+        preferred.find(has_majority).unwrap_or_else(|| select((0, 0)))
     }
 
     /// Returns the suspects for a next view that keeps these members.

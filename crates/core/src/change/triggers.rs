@@ -63,7 +63,14 @@ impl MemberState {
         let proposers = keep & !skipped & !self.excluded(node);
 
         // Late members come last (V16). Each step of their ballots could wait for a stall, or for a lost packet.
-        let turn = |member: usize| (contains(self.connectivity.late, member), member);
+        // Suppose A becomes late after its link to B has broken. B cannot know that, and expects to be removed itself.
+        // So C, which hears both, does not wait for B.
+        let late = self.connectivity.late;
+        let turn = |member: usize| {
+            let misses_late =
+                self.connectivity.reported[member].is_some_and(|hears| late & !hears != 0);
+            (contains(late, member), misses_late, member)
+        };
         each(proposers).filter(|member| turn(*member) < turn(self.me)).count() as u32
     }
 

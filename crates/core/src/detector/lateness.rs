@@ -9,8 +9,8 @@ use core::time::Duration;
 const TICK_DELAY: Duration = Duration::from_millis(20);
 /// A member ticks up to this share of a heartbeat early.
 const TICK_JITTER_DIVISOR: u32 = 16;
-/// The node is late if this many of its last ticks were delayed. One alone happens on any machine.
-const DELAYED_TICKS_MIN: u32 = 2;
+/// The node is late if this many of its last ticks were delayed. One or two happen on any busy machine.
+const DELAYED_TICKS_MIN: u32 = 3;
 
 /// A round trip that exceeds the shortest one by this much counts as delayed. TCP needs twice as long to repeat a packet.
 const LINK_DELAY: Duration = Duration::from_millis(100);

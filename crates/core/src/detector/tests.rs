@@ -126,13 +126,13 @@ impl Driver<Detector> {
 }
 
 #[test]
-fn second_delayed_tick_makes_a_node_late_for_a_while() {
+fn third_delayed_tick_makes_a_node_late_for_a_while() {
     let mut detector = connected();
-    let verdicts = [20, 20, 900, 0, 21].map(|delay| detector.tick_after(delay));
+    let verdicts = [20, 900, 21, 0, 21].map(|delay| detector.tick_after(delay));
     assert_eq!(verdicts, [false, false, false, false, true]);
 
     let still_late = (0..20).filter(|_| detector.tick_after(0)).count();
-    assert_eq!(still_late, 13, "until the first delay is 16 ticks ago");
+    assert_eq!(still_late, 12, "until the first delay is 16 ticks ago");
 }
 
 #[test]

@@ -27,6 +27,24 @@ fn broken_link_removes_its_late_end() {
 }
 
 #[test]
+fn nobody_waits_for_the_end_of_a_link_that_cannot_know_who_is_late() {
+    let mut group = group(3);
+    group.machines.get_mut(&0).unwrap().change.set_late(true);
+    group.set_link(0, 1, false);
+
+    group.run(500 * MS);
+    assert_eq!(names(group.chain()[&2]), ["p2", "p3"]);
+}
+
+#[test]
+fn late_first_of_two_still_decides_the_tie() {
+    let mut group = with_late(2, &[0]);
+    group.set_link(0, 1, false);
+    group.run_secs(1);
+    assert_eq!(names(group.chain()[&2]), ["p1"]);
+}
+
+#[test]
 fn late_member_stays_if_another_one_misses_more_links() {
     let mut group = with_late(5, &[0]);
     group.set_link(4, 0, false);
