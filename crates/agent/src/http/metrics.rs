@@ -202,10 +202,10 @@ impl Metrics {
         gauge(registry, "order_unstable_bytes", help, order.unstable_bytes);
 
         let lag = Labeled::<Gauge>::default();
-        for (peer, clock) in &order.clocks {
-            lag.get_or_create(&self.label(*peer)).set(clamped(order.clock.saturating_sub(*clock)));
+        for (peer, count) in &order.unacknowledged {
+            lag.get_or_create(&self.label(*peer)).set(clamped(*count));
         }
-        let help = "How far the last known Lamport clock of the other member is behind, which is what it has not acknowledged";
+        let help = "Ordered messages that the other member has not acknowledged";
         registry.register("order_clock_lag", help, lag);
 
         let waited = order.head.as_ref().map(|head| self.node.now().since(head.since));

@@ -41,6 +41,7 @@ impl Membership {
     fn add_to(&self, status: &mut Status) {
         status.queue = self.waiting_messages();
         status.clocks = self.valid_clocks();
+        status.unacknowledged = self.unacknowledged();
         status.stable = self.queue.stable_position(&self.order.history, self.order.position);
         status.head = self.queue.head_wait(&self.members);
 
@@ -71,8 +72,19 @@ impl Membership {
     fn valid_clocks(&self) -> Vec<(NodeId, u64)> {
         let clocks = self.queue.streams.iter().enumerate().map(|(position, stream)| {
             let clock = if position == self.me { self.order.clock } else { stream.clock() };
-            (self.members[position], clock)
+            (self.members[position], clock.min(self.order.clock))
         });
         clocks.collect()
+    }
+
+    fn unacknowledged(&self) -> Vec<(NodeId, u64)> {
+        let count = |member: usize| {
+            let streams = self.queue.streams.iter().enumerate();
+            let owed = streams.map(|(sender, stream)| {
+                stream.received().saturating_sub(self.queue.receipts.of(member, sender))
+            });
+            owed.sum()
+        };
+        self.members.iter().enumerate().map(|(member, id)| (*id, count(member))).collect()
     }
 }

@@ -434,8 +434,10 @@ pub struct Status {
     pub waiting_for: Option<(NodeId, Time)>,
     /// Everything that the first message of the queue waits for.
     pub head: Option<HeadWait>,
-    /// The valid clock of each member.
+    /// The valid clock of each member. A lead counts only up to the own clock (T13).
     pub clocks: Vec<(NodeId, u64)>,
+    /// For each member, the number of messages that are here, and that it has not acknowledged.
+    pub unacknowledged: Vec<(NodeId, u64)>,
     /// The number of messages that were sent again.
     pub resent: u64,
     /// The number of messages that were ignored because no correct node sends them.

@@ -57,7 +57,8 @@ function drawColumn(node, message, { index, lane, height }, concurrent) {
 /**
  * Finds the messages that certainly happened before the one at `chosen`, and those after it. Sending sets a clock to
  * one more than the largest time seen, so a message with every smaller time came before. If only one message has a time,
- * it is that one. Messages with the same time may be concurrent.
+ * it is that one. Messages with the same time may be concurrent. So may those before and after a jump of the time: a
+ * late member skips times that it has not seen.
  */
 function relation(messages, chosen, at) {
   const [early, late] = at < chosen ? [at, chosen] : [chosen, at];
@@ -65,7 +66,8 @@ function relation(messages, chosen, at) {
   // Checks that no adjacent message has the same Lamport time.
   const differs = (beside, step) => beside?.place === place + step && beside.time !== time;
   const isAlone = (place === 1n || differs(messages[early - 1], -1n)) && differs(messages[early + 1], 1n);
-  if (sender !== messages[late].sender && !isAlone) return "";
+  const hasJump = BigInt(messages[late].time) - BigInt(time) > messages[late].place - place;
+  if (sender !== messages[late].sender && (!isAlone || hasJump)) return "";
   return at < chosen ? "before" : "after";
 }
 

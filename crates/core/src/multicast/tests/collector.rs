@@ -43,6 +43,20 @@ fn sole_sender_sends_collected_clocks() {
 }
 
 #[test]
+fn collector_passes_on_no_lead() {
+    let mut a = sender();
+    for member in 1..4 {
+        a.receive(member, Body::Lead { time: 1000, after: 0 });
+    }
+
+    a.send(2, "b");
+    for member in 1..3 {
+        a.receive(member, clock(2, 0, &[2, 0, 0, 0]));
+    }
+    assert_eq!(bodies(&a.fire(Timer::Flush)), [clocks(2, &[2, 0, 0, 0], &[2, 2, 2, 1])]);
+}
+
+#[test]
 fn collected_clocks_allow_delivery() {
     let mut b = near(1);
     b.receive(0, collects(1, 1, "a"));

@@ -30,6 +30,17 @@ fn delivery_does_not_wait_for_a_member_that_leads() {
 }
 
 #[test]
+fn status_shows_what_a_member_that_leads_has_not_acknowledged() {
+    let mut a = Driver::new(0, 3);
+    a.receive(2, lead(LEAD, 0));
+    a.send_all(1..=2);
+    a.receive(1, clock(2, 0, &[2, 0, 0]));
+
+    assert_eq!(a.status().unacknowledged, [(id(0), 0), (id(1), 0), (id(2), 2)]);
+    assert_eq!(a.status().clocks[2], (id(2), 2));
+}
+
+#[test]
 fn lead_is_no_receipt() {
     let mut a = Driver::new(0, 3);
     a.send(1, "x");
@@ -93,6 +104,12 @@ fn lead_ends_with_the_view() {
     c.command(Command::Wedge);
     assert_eq!(c.command(Command::Late(true)), []);
     assert_eq!(c.machine.report(), Some(report(&[0, 0, 0], 0)));
+
+    let end = cut(&[0, 0, 0], 0);
+    c.gather(&end, &[]);
+    c.close(&end);
+    c.install(view(2, 3), &end);
+    assert_eq!(bodies(&c.send(1, "x")), [data(1, 1, "x")]);
 }
 
 #[test]
