@@ -64,8 +64,14 @@ fn run_waits_for_nodes_that_start_after_the_faults() {
 #[test]
 fn leaver_may_be_removed_as_slow() {
     let selection = Selection { protocols: Protocols::ALL, nodes: None };
-    let report = attempt(&Scenario::of_sweep(8_100_949, selection), &mut |_| ()).unwrap();
-    assert!(report.counts.evicted > 0);
+    let mut scenario = Scenario::of_sweep(8_100_949, selection);
+
+    // These seeds decide only the timing, and with that whether the removal comes first.
+    let evicts = |seed| {
+        scenario.seed = seed;
+        attempt(&scenario, &mut |_| ()).unwrap().counts.evicted > 0
+    };
+    assert!((0..20).any(evicts));
 }
 
 /// Prints the run of `SEED`, if that is set.

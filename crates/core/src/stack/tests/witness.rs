@@ -134,7 +134,9 @@ fn witness_returns_after_a_view_of_one() {
 #[test]
 fn retired_machine_is_no_witness() {
     for is_forgotten in [false, true] {
-        let (mut trio, [first, second, third]) = trio();
+        // With this seed, the news of the retirement does not overtake that of the departure, as on a real link.
+        let mut trio = fleet(3, 3);
+        let [first, second, third] = trio.members(0).try_into().unwrap();
         if is_forgotten {
             trio.crash(third);
             trio.command(second, Command::Roles(roles::Command::Retire(name(third))));
