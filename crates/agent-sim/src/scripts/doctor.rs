@@ -228,7 +228,7 @@ fn only_doctor_warns_of_a_member_that_answers_slowly() {
         let [warning] = &found[..] else { panic!("{found:?}") };
         assert_eq!((&*warning.check, &*warning.of), ("fitness", "n2"));
         assert_eq!(warning.severity(), Severity::Warning);
-        assert!(warning.text.contains("jobs, values and the locks that all"), "{warning:?}");
+        assert!(warning.text.contains("ordered messages wait for it"), "{warning:?}");
 
         ask_during_stall(SCREEN, secs(1));
         assert_eq!(fleet.run(0, trouble(SCREEN)), []);

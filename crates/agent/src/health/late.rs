@@ -20,8 +20,6 @@ const ANSWER_QUICK: Duration = Duration::from_millis(250);
 /// The interval at which this agent checks whether it has stalled itself.
 const TICK: Duration = Duration::from_millis(100);
 
-const STILL_WAITING: &str = "jobs, values and the locks that all members store wait for it";
-
 /// Describes each late member once. The times of the answers count only if this agent has not stalled while it waited.
 pub(super) fn late_members(
     facts: &Facts,
@@ -63,9 +61,11 @@ fn stalling(facts: &Facts, probes: &Probes) -> BTreeMap<String, Description> {
 
     let describe = |(name, delayed): (&String, u32)| {
         let stalls = format!("{name} stalls often: {delayed} of its last 16 heartbeats were late");
-        let description = observed(stalls).with_detail(STILL_WAITING).with_remedy(format!(
-            "Check whether {name} has reached a limit on processor time, or swaps"
-        ));
+        let description = observed(stalls)
+            .with_detail("jobs, values and the locks that all members store wait for it")
+            .with_remedy(format!(
+                "Check whether {name} has reached a limit on processor time, or swaps"
+            ));
         (name.clone(), description)
     };
     reports.filter(|(_, delayed)| *delayed >= DELAYED_OFTEN).map(describe).collect()
@@ -79,7 +79,7 @@ fn answering_slowly(probes: &Probes) -> BTreeMap<String, Description> {
     let describe = |Probe { name, took, .. }: &Probe| {
         let delay =
             format!("{name} needs {} ms to answer, unlike {}", took.as_millis(), quick.name);
-        let description = observed(delay).with_detail(STILL_WAITING).with_remedy(format!(
+        let description = observed(delay).with_detail("jobs, values and ordered messages wait for it").with_remedy(format!(
             "If this lasts, check whether {name} swaps, has reached a limit on processor time, or has a slow network"
         ));
         (name.clone(), description)
