@@ -70,6 +70,7 @@ const GOSSIP: Content = Items(&[
     (18, Items(&[(3, Numbers), (4, LEAF), (5, LEAF), (6, LEAF)])),
     (19, Items(&[(3, Numbers)])),
     (20, Items(&[(3, Numbers)])),
+    (21, Items(&[(1, Items(&[(3, Numbers)]))])),
 ]);
 const CHANGE: Content = Items(&[
     (3, Items(&[(3, LEAF)])),
