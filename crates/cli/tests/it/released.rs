@@ -37,6 +37,8 @@ const V0_1_1: &str = "251e7268";
 const V0_1_2: &str = "2ca6885d";
 const V0_1_3: &str = "05075c56";
 const V0_1_4: &str = "c76209a8";
+const V0_1_5: &str = "0ab87a9a";
+const V0_1_6: &str = "859ad65a";
 const V0_1_7: &str = "4a90af61";
 
 /// The program of the newest release. The list is empty until `make before` has built it.

@@ -1,7 +1,7 @@
 //! This version continues with the data that released programs have stored.
 
 use super::{
-    V0_1_0, V0_1_1, V0_1_2, V0_1_3, V0_1_7, home, lists, releases,
+    V0_1_0, V0_1_1, V0_1_2, V0_1_3, V0_1_4, V0_1_5, V0_1_6, V0_1_7, home, lists, releases,
     trio::{Kind, NAMES, Trio},
 };
 use crate::{
@@ -210,6 +210,10 @@ const CHANGED: &[(&str, &str)] = &[
     (V0_1_1, "its nodes restarted by earlier rules"),
     (V0_1_2, "its nodes restarted by earlier rules"),
     (V0_1_3, "its nodes restarted and left by earlier rules"),
+    (V0_1_4, "its agents sent their heartbeats at fixed intervals"),
+    (V0_1_5, "its agents sent their heartbeats at fixed intervals"),
+    (V0_1_6, "its agents sent their heartbeats at fixed intervals"),
+    (V0_1_7, "its agents sent their heartbeats at fixed intervals"),
 ];
 
 /// For each history, the number of inputs in each of its files.
