@@ -246,7 +246,7 @@ impl Fleet {
         self.set_quota(at, Quota::STARVED);
     }
 
-    /// Limits the time in which the agents of a machine run.
+    /// Gives the agents of a machine a processor quota.
     pub(crate) fn set_quota(&mut self, at: usize, quota: Quota) {
         let fault = if quota == Quota::STARVED { "starved" } else { "short stalls" };
         self.impair(at, fault, Impairment::Starved);

@@ -219,6 +219,15 @@ fn packet_loss_rarely_stops_a_healthy_holder() {
 }
 
 #[test]
+fn doctor_names_all_members_that_have_the_same_quota() {
+    on_fleet(Setup::of(3), |fleet| {
+        (0..3).for_each(|at| fleet.set_quota(at, Quota::SHORT_STALLS[2]));
+        fleet.wait(2 * NOTICE);
+        assert_eq!(fleet.named_for_stalls(0), [0, 1, 2]);
+    });
+}
+
+#[test]
 fn doctor_names_a_member_with_short_stalls_every_time() {
     let keyless = Setup { has_key: false, ..Setup::of(3) };
 

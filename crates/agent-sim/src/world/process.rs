@@ -39,7 +39,7 @@ use tokio::{
     time::{Instant, advance, sleep, sleep_until},
 };
 
-/// The share of time in which a process runs: at the beginning of each period.
+/// A process with a quota runs only at the beginning of each period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quota {
     pub(crate) run_ms: u64,

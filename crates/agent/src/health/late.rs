@@ -8,10 +8,8 @@ use roundelay_client::description::{Description, observed};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, timeout};
 
-/// A member stalls if it has sent this many of its last 16 heartbeats late. A processor quota delays about two thirds.
-const DELAYED_OFTEN: u32 = 5;
-/// A machine with at most this many shows that the timers of these machines can be punctual.
-const DELAYED_RARELY: u32 = 1;
+/// A member stalls if it has sent this many of its last 16 heartbeats late. A machine that is merely busy delays next to none.
+const DELAYED_OFTEN: u32 = 4;
 
 /// A member that needs longer to answer delays the group noticeably.
 const ANSWER_SLOW: Duration = Duration::from_millis(750);
@@ -51,13 +49,10 @@ pub(super) async fn watch_for_stalls<T>(mut work: impl Future<Output = T> + Unpi
     }
 }
 
-/// Describes each machine that reports frequent stalls, if another one reports next to none.
+/// Describes each machine that reports frequent stalls.
 fn stalling(facts: &Facts, probes: &Probes) -> BTreeMap<String, Description> {
     let others = probes.values().flatten().map(|it| (&it.name, it.delayed_heartbeats));
     let reports = others.chain([(&facts.status.node, facts.delayed_heartbeats)]);
-    if reports.clone().all(|(_, delayed)| delayed > DELAYED_RARELY) {
-        return BTreeMap::new();
-    }
 
     let describe = |(name, delayed): (&String, u32)| {
         let stalls = format!("{name} stalls often: {delayed} of its last 16 heartbeats were late");
