@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, timeout};
 
 /// A member stalls if it has sent this many of its last 16 heartbeats late. A machine that is merely busy delays next to none.
-const DELAYED_OFTEN: u32 = 4;
+const DELAYED_OFTEN: u32 = 3;
 
 /// A member that needs longer to answer delays the group noticeably.
 const ANSWER_SLOW: Duration = Duration::from_millis(750);

@@ -9,6 +9,8 @@ use core::time::Duration;
 const TICK_DELAY: Duration = Duration::from_millis(20);
 /// A member ticks up to this share of a heartbeat early.
 const TICK_JITTER_DIVISOR: u32 = 16;
+/// The same after a delayed tick. With less jitter, the next ones could all stay in the phase in which the process runs.
+const WIDE_JITTER_DIVISOR: u32 = 3;
 /// The node is late if this many of its last ticks were delayed. One or two happen on any busy machine.
 const DELAYED_TICKS_MIN: u32 = 3;
 
@@ -60,7 +62,9 @@ impl Detector {
             return heartbeat;
         }
 
-        let jitter_max = super::nanos(heartbeat / TICK_JITTER_DIVISOR);
+        let divisor =
+            if self.delayed_ticks() == 0 { TICK_JITTER_DIVISOR } else { WIDE_JITTER_DIVISOR };
+        let jitter_max = super::nanos(heartbeat / divisor);
         heartbeat.saturating_sub(Duration::from_nanos(cx.random_below(jitter_max + 1)))
     }
 }

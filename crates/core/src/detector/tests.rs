@@ -152,6 +152,24 @@ fn only_varied_ticks_show_a_quota_that_divides_the_heartbeat() {
 }
 
 #[test]
+fn quota_of_any_period_makes_a_node_late() {
+    for period in (100..=1500).step_by(10) {
+        let mut detector = connected();
+        detector.machine.vary_ticks(true);
+
+        // The process runs for the first fifth of each period. The first tick falls into a stall.
+        let mut tick = || {
+            let since_first = detector.machine.due.as_nanos() / 1_000_000 - 1000;
+            let phase = (since_first + period / 2) % period;
+            detector.tick_after(if phase < period / 5 { 0 } else { period - phase })
+        };
+        let verdicts: Vec<bool> = (0..60).map(|_| tick()).collect();
+        let missed = verdicts[16..].iter().filter(|is_late| !**is_late).count();
+        assert!(missed <= 15, "{missed} ticks have missed a period of {period} ms");
+    }
+}
+
+#[test]
 fn delays_on_most_links_make_a_node_late() {
     let others = [7, 8, 9, 10].map(NodeId::from_raw);
     let mut detector = connected();
