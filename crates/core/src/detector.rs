@@ -8,6 +8,8 @@ mod lateness;
 #[cfg(test)]
 mod tests;
 
+pub use lateness::DELAYED_TICKS_MIN;
+
 use crate::{
     id::NodeId,
     mutation::Mutation,

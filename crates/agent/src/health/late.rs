@@ -4,12 +4,10 @@ use super::{
     evidence::{Facts, Probes},
     probe::Probe,
 };
+use roundelay::core::detector::DELAYED_TICKS_MIN;
 use roundelay_client::description::{Description, observed};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, timeout};
-
-/// A member stalls if it has sent this many of its last 16 heartbeats late. A machine that is merely busy delays next to none.
-const DELAYED_OFTEN: u32 = 3;
 
 /// A member that needs longer to answer delays the group noticeably.
 const ANSWER_SLOW: Duration = Duration::from_millis(750);
@@ -63,7 +61,7 @@ fn stalling(facts: &Facts, probes: &Probes) -> BTreeMap<String, Description> {
             ));
         (name.clone(), description)
     };
-    reports.filter(|(_, delayed)| *delayed >= DELAYED_OFTEN).map(describe).collect()
+    reports.filter(|(_, delayed)| *delayed >= DELAYED_TICKS_MIN).map(describe).collect()
 }
 
 /// Describes each machine that has answered slowly, if another one has answered quickly.

@@ -11,8 +11,8 @@ const TICK_DELAY: Duration = Duration::from_millis(20);
 const TICK_JITTER_DIVISOR: u32 = 16;
 /// The same after a delayed tick. With less jitter, the next ones could all stay in the phase in which the process runs.
 const WIDE_JITTER_DIVISOR: u32 = 3;
-/// The node is late if this many of its last ticks were delayed. One or two happen on any busy machine.
-const DELAYED_TICKS_MIN: u32 = 3;
+/// A node is late if this many of its last 16 ticks were delayed. A single pause must not be enough.
+pub const DELAYED_TICKS_MIN: u32 = 3;
 
 /// A round trip that exceeds the shortest one by this much counts as delayed. TCP needs twice as long to repeat a packet.
 const LINK_DELAY: Duration = Duration::from_millis(100);
