@@ -43,7 +43,7 @@ pub enum Task {
         /// The time of day on the machine.
         time_ms: u64,
     },
-    /// Let the total order take the node for late, or no longer. A node with a role judges that anew at its next heartbeat.
+    /// Tell the total order whether the node is late. A node with a role overrides this at its next heartbeat.
     Late(bool),
     /// Leave the group.
     Leave,

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 const ANSWER_SLOW: Duration = Duration::from_millis(750);
 /// An answer within this time shows that this machine and its own network are not the cause.
 const ANSWER_QUICK: Duration = Duration::from_millis(250);
-/// The interval at which this agent checks whether it has stalled itself.
+/// This agent checks this often for its own stalls.
 const TICK: Duration = Duration::from_millis(100);
 
 /// Describes each late member once. The times of the answers count only if this agent has not stalled while it waited.

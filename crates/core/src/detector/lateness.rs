@@ -9,7 +9,7 @@ use core::time::Duration;
 const TICK_DELAY: Duration = Duration::from_millis(20);
 /// A member ticks up to this share of a heartbeat early.
 const TICK_JITTER_DIVISOR: u32 = 16;
-/// The same after a delayed tick. With less jitter, the next ones could all stay in the phase in which the process runs.
+/// After a delayed tick, the share is larger. Otherwise all later ticks could miss the stalls.
 const WIDE_JITTER_DIVISOR: u32 = 3;
 /// A node is late if this many of its last 16 ticks were delayed. A single pause must not be enough.
 pub const DELAYED_TICKS_MIN: u32 = 3;

@@ -18,7 +18,7 @@ pub(super) enum Purpose {
     Announcement,
     /// Describes all streams, and asks what the receiver has beyond them.
     Question,
-    /// Describes all streams in which the receiver may lack rumors.
+    /// Describes every stream that may be incomplete at the receiver.
     Answer,
 }
 

@@ -436,7 +436,7 @@ pub struct Status {
     pub head: Option<HeadWait>,
     /// The valid clock of each member. A lead counts only up to the own clock (T13).
     pub clocks: Vec<(NodeId, u64)>,
-    /// For each member, the number of messages that are here, and that it has not acknowledged.
+    /// How many of the received messages each member has yet to acknowledge.
     pub unacknowledged: Vec<(NodeId, u64)>,
     /// The number of messages that were sent again.
     pub resent: u64,

@@ -186,7 +186,7 @@ fn watcher_without_news_lets_a_neighbor_catch_up() {
     assert_eq!([is_answered(), is_answered()], [true, false]);
 }
 
-/// A node that has just started, and to which node 1 has sent only its greeting.
+/// Starts a node. Node 1 then sends it only a greeting.
 fn greeted_node(hash: u64) -> (TestNode, Effects) {
     let mut node = TestNode::new(Config { origins_max: 2 * PUBLISHERS, ..joined(name(0)) }, &[]);
     node.link_up(1);
