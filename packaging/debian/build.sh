@@ -12,9 +12,10 @@ chmod 755 "$root"
 share=$root/usr/share
 
 install -D "$program" "$root/usr/bin/roundelay"
-install -D -m 644 -t "$root/lib/systemd/system" deploy/roundelay.service
+install -D -m 644 -t "$root/lib/systemd/system" deploy/roundelay.service deploy/roundelay-cron.service
 install -D -m 644 -t "$root/etc/roundelay" deploy/roundelay.toml
-install -D -m 644 -t "$share/roundelay" crates/client/proto/client.proto deploy/prometheus-rules.yaml deploy/grafana.json
+install -D -m 644 -t "$share/roundelay" crates/client/proto/client.proto deploy/prometheus-rules.yaml deploy/grafana.json \
+    deploy/nightly.service deploy/standby.service
 install -D -m 644 CHANGELOG.md "$share/doc/roundelay/changelog"
 install -m 644 "$licenses" "$share/doc/roundelay/LICENSES.txt"
 {

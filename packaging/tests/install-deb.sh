@@ -17,7 +17,7 @@ as_user="setpriv --reuid roundelay --regid roundelay --clear-groups"
 dpkg --no-triggers --install "$1"
 ROUNDELAY_CONFIG=/dev/null $as_user sh -c "$walk" walk 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 
-# The steps of docs/group.md.
+# The steps of docs/start.md.
 ip address add 10.0.0.4/32 dev lo
 roundelay key generate
 install -o roundelay -m 600 group.key /etc/roundelay/
@@ -28,12 +28,20 @@ setting() { sed -n "s/^$1=//p" /lib/systemd/system/roundelay.service; }
 install -d -o "$(setting User)" "/var/lib/$(setting StateDirectory)"
 $as_user env $(setting Environment) $(setting ExecStart) &
 timeout 60 sh -c 'until roundelay lock nightly -- true; do sleep 0.1; done'
+agent=$!
+
+echo '* * * * * * * touch /var/tmp/job-has-run' >/etc/roundelay/crontab
+systemctl enable roundelay-cron
+$(sed -n 's/^ExecStart=//p' /lib/systemd/system/roundelay-cron.service) &
+timeout 60 sh -c 'until [ -e /var/tmp/job-has-run ]; do sleep 0.1; done'
+kill $!
+wait $! || true
 
 echo '# edited' >>/etc/roundelay/roundelay.toml
 dpkg --no-triggers --install "$1"
 grep -q edited /etc/roundelay/roundelay.toml
 roundelay lock nightly -- true
-kill $!
+kill $agent
 wait
 
 # The advice after an upgrade depends on the protocol of the former version.
@@ -43,5 +51,6 @@ wait
 dpkg --no-triggers --purge roundelay
 test ! -e /usr/bin/roundelay
 test ! -L /etc/systemd/system/multi-user.target.wants/roundelay.service
+test ! -L /etc/systemd/system/multi-user.target.wants/roundelay-cron.service
 test -e /etc/roundelay/group.key
 test -e /var/lib/roundelay/view.redb

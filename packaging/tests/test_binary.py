@@ -103,10 +103,12 @@ def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:
     for path in [
         "etc/roundelay/roundelay.toml",
         "lib/systemd/system/roundelay.service",
+        "lib/systemd/system/roundelay-cron.service",
         "usr/share/bash-completion/completions/roundelay",
         "usr/share/doc/roundelay/LICENSES.txt",
         "usr/share/doc/roundelay/copyright",
         "usr/share/man/man1/roundelay-agent.1.gz",
+        "usr/share/roundelay/standby.service",
     ]:
         assert (tmp_path / path).stat().st_size > 0
     version = run("dpkg-deb", "--field", deb, "Version").strip().replace("~", "-")

@@ -14,7 +14,7 @@ import pytest
 from processes import PROGRAM, ROOT, run, skip
 from transcripts import BLOCK, blocks, help_examples, help_text, hidden_lines, is_same_output
 
-WITH_TRANSCRIPTS = ["README", "classic", "locks", "standby", "jobs", "messages", "values"]
+WITH_TRANSCRIPTS = ["README", "start", "classic", "locks", "standby", "jobs", "messages", "values"]
 GUIDES = [*WITH_TRANSCRIPTS, "kubernetes", "install", "concepts", "python", "rust", "library", "clients"]
 OPERATIONS = ["group", "monitoring", "troubleshooting", "scripts", "crontab", "message-rules", "group-rules"]
 
