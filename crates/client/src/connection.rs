@@ -32,6 +32,7 @@ use socket2::SockRef;
 use std::{
     error::Error,
     fmt::Display,
+    future::ready,
     io,
     net::IpAddr,
     path::Path,
@@ -97,6 +98,10 @@ pub(crate) struct LastAnswer(Arc<Mutex<Option<Instant>>>);
 #[derive(Debug, thiserror::Error)]
 #[error("the client has no key")]
 struct MissingKey;
+
+#[derive(Debug, thiserror::Error)]
+#[error("the connection to the agent is closed")]
+struct Unsent;
 
 /// A member that an agent calls.
 #[derive(Clone, Debug)]
@@ -326,10 +331,9 @@ pub fn is_unreachable(status: &Status) -> bool {
     causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
 }
 
-/// Whether a call has found its connection closed, and so has never left. Tonic says that only in words.
+/// Whether a call has found its connection closed, and so has never left.
 pub(crate) fn is_unsent(status: &Status) -> bool {
-    Failure::of(status) == Failure::Disconnected
-        && status.message().starts_with("Service was not ready")
+    status.source().is_some_and(<dyn Error>::is::<Unsent>)
 }
 
 /// Whether an attempt to connect has failed because of the key or the certificate of either side.
@@ -451,11 +455,16 @@ impl Service<http::Request<Body>> for Connection {
     type Error = StdError;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, StdError>> + Send>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StdError>> {
-        self.calls.poll_ready(cx).map_err(Into::into)
+    /// Leaves a closed connection to `call`, because tonic would keep only the text of an error from here.
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), StdError>> {
+        Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if self.calls.is_closed() {
+            return Box::pin(ready(Err(Unsent.into())));
+        }
+
         protocol::mark_call(request.headers_mut());
         let answer = self.calls.send_request(request);
 
@@ -464,5 +473,30 @@ impl Service<http::Request<Body>> for Connection {
             protocol::check_answer(answer.headers())?;
             Ok(answer.map(Answer))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::duplex;
+
+    #[tokio::test]
+    async fn only_a_call_on_a_closed_connection_is_unsent() {
+        let (near, far) = duplex(1 << 16);
+        let mut calls = handshake(Box::new(near), true).await.unwrap();
+
+        // The call begins before the other side closes.
+        let first = calls.status(v1::StatusRequest::default());
+        let (first, ()) = tokio::join!(biased; first, async { drop(far) });
+        assert!(!is_unsent(&first.unwrap_err()));
+
+        let mut call = async || calls.status(v1::StatusRequest::default()).await.unwrap_err();
+        let unsent = async {
+            while !is_unsent(&call().await) {
+                tokio::task::yield_now().await;
+            }
+        };
+        timeout(Duration::from_mins(1), unsent).await.unwrap();
     }
 }
