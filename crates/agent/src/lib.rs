@@ -13,7 +13,7 @@
 //! | `server` | the listeners, the connections and the gRPC service |
 //! | `http` | probes, metrics and the [`dashboard`] |
 //! | `admission` | the rights of a connection |
-//! | `picture` | the state of the group as the dashboard shows it |
+//! | `picture` | the state of the group as the dashboard shows it, and the words that the commands share with it |
 //! | `events` | watches the node for events |
 //! | `status` | the state of the agent, for clients, probes and the checks |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
@@ -56,7 +56,7 @@ pub use self::http::{dashboard, guarded};
 pub use admission::users::LocalUsers;
 pub use lifecycle::{ROUNDED_FENCES, check, has_rounded_fences, hosted, reload::ReadSettings, run};
 pub use options::Options;
-pub use picture::{findings::FindingLine, labels::Labels};
+pub use picture::{findings::FindingLine, job_text, labels::Labels};
 pub use server::entrance::{GUESTS, accept};
 pub use state::AgentState;
 pub use status::order_wait::order_wait;

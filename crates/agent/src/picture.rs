@@ -6,6 +6,7 @@
 pub(crate) mod findings;
 mod health;
 mod history;
+pub mod job_text;
 mod jobs;
 pub(crate) mod labels;
 mod locks;

@@ -1,6 +1,6 @@
 //! Builds the text of a finding from its parts, so that no reader has to take it apart again.
 
-use crate::api::v1::{Finding, JobFinding};
+use crate::api::v1::{Finding, JobFinding, LockInfo, Majority};
 use std::fmt;
 
 /// The words of a finding. `Finding` in `client.proto` explains each field.
@@ -10,12 +10,13 @@ pub struct Description {
     observation: String,
     remedy: String,
     headline: String,
+    majority: Option<Box<Majority>>,
 }
 
 /// Begins a description with what a check has found.
 pub fn observed(observation: impl Into<String>) -> Description {
     let text: String = observation.into();
-    Description { observation: text.clone(), headline: text.clone(), remedy: String::new(), text }
+    Description { observation: text.clone(), headline: text.clone(), text, ..<_>::default() }
 }
 
 /// Like [`observed`], for a sentence that names the address of a machine. The headline leaves the address out, so that
@@ -24,15 +25,16 @@ pub fn observed_at(address: &str, sentence: impl Fn(&str) -> String) -> Descript
     observed(sentence(address)).with_headline(sentence("its address"))
 }
 
-/// Describes the obstacle of a lock. The agent sends that as one text, which may contain a remedy, so it has no parts.
-pub fn obstacle(text: impl Into<String>) -> Description {
-    Description { text: text.into(), ..<_>::default() }
-}
-
 impl Description {
     #[must_use]
     pub fn with_headline(self, headline: String) -> Self {
         Self { headline, ..self }
+    }
+
+    /// Adds the facts about the majority that the words state.
+    #[must_use]
+    pub fn with_majority(self, majority: Majority) -> Self {
+        Self { majority: Some(Box::new(majority)), ..self }
     }
 
     /// Extends the observation by a message from elsewhere. That may be long and have a remedy, so the headline lacks it.
@@ -76,13 +78,14 @@ impl Description {
             observation: change(self.observation),
             remedy: change(self.remedy),
             headline: change(self.headline),
+            majority: self.majority,
         }
     }
 
     /// Replaces the words of a finding.
     pub fn applied_to(self, finding: Finding) -> Finding {
-        let Self { text, observation, remedy, headline } = self;
-        Finding { text, observation, remedy, headline, ..finding }
+        let Self { text, observation, remedy, headline, majority } = self;
+        Finding { text, observation, remedy, headline, majority: majority.map(|it| *it), ..finding }
     }
 
     fn extended(self, separator: &str, words: &str) -> Self {
@@ -95,6 +98,18 @@ impl Description {
     }
 }
 
+impl LockInfo {
+    /// Adds a reason why the lock is blocked. The first one gives the headline.
+    pub fn add_obstacle(&mut self, Description { text, headline, .. }: Description) {
+        if self.obstacle.is_empty() {
+            self.obstacle = text;
+            self.obstacle_headline = headline;
+        } else {
+            self.obstacle = format!("{}; {text}", self.obstacle);
+        }
+    }
+}
+
 impl fmt::Display for Description {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
@@ -103,12 +118,12 @@ impl fmt::Display for Description {
 
 impl From<JobFinding> for Description {
     fn from(JobFinding { text, observation, remedy, headline, .. }: JobFinding) -> Self {
-        Self { text, observation, remedy, headline }
+        Self { text, observation, remedy, headline, majority: None }
     }
 }
 
 impl From<Description> for JobFinding {
-    fn from(Description { text, observation, remedy, headline }: Description) -> Self {
+    fn from(Description { text, observation, remedy, headline, .. }: Description) -> Self {
         Self { text, observation, remedy, headline, ..<_>::default() }
     }
 }

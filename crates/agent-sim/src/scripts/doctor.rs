@@ -316,21 +316,25 @@ fn stopped_member_that_returns_with_another_key_is_not_merely_absent() {
         let dir = tempfile::tempdir().unwrap();
         let key = dir.path().join("other.key");
         file::replace(&key, Credentials::new_group_key().unwrap().as_bytes()).unwrap();
-        let expect_warning = |fleet: &mut Fleet, why: &str| {
+        let expect_warning = |fleet: &mut Fleet, why: &str, remedy: &str| {
             fleet.wait(secs(60));
             let found = fleet.run(0, trouble(DOCTOR));
             let absent = found.iter().find(|it| it.of == "n2").expect("n2 has a finding");
 
             assert_eq!(absent.headline, format!("absent, so the group has only 2 members{why}"));
             assert_eq!(absent.severity(), Severity::Warning);
-            assert!(absent.remedy.starts_with("Start it."), "{absent:?}");
+            assert!(absent.remedy.starts_with(remedy), "{absent:?}");
         };
 
         fleet.stop(&[2]);
         fleet.start_with(2, &[&format!("--group-key={}", key.display())]);
-        expect_warning(fleet, " (it has a different key or authority than this node)");
+        expect_warning(
+            fleet,
+            " (it has a different key or authority than this node)",
+            "Give all machines the same key file.",
+        );
 
         fleet.kill(2);
-        expect_warning(fleet, "");
+        expect_warning(fleet, "", "Start it.");
     });
 }

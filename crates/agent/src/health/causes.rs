@@ -179,7 +179,7 @@ impl<'a> Causes<'a> {
 
         let has_own_fault = match evidence.probes.get(name) {
             Some(Ok(probe)) => probe.drains,
-            Some(Err(why)) => matches!(why, Failure::Stranger(_)),
+            Some(Err(why)) => matches!(why, Failure::Stranger(_) | Failure::Distrusted(_)),
             None => false,
         };
         if has_own_fault || evidence.refusal(name).is_some() {

@@ -12,7 +12,7 @@ use super::{
 use roundelay::host::clock::wall_time;
 use roundelay_client::{
     api::v1::{self, Finding, Severity},
-    description::{observed, obstacle},
+    description::observed,
 };
 use std::time::Duration;
 
@@ -70,9 +70,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
     // Without a majority, the records may be old, and the first finding explains why jobs do not run.
     if status.quorum {
         findings.extend(jobs::check(jobs, lines_max));
-
-        let stuck: Vec<_> = stuck.iter().map(|(lock, why)| (lock.clone(), obstacle(why))).collect();
-        findings.extend(Check::Lock.warns(&stuck, lines_max));
+        findings.extend(Check::Lock.warns(stuck, lines_max));
     }
     findings.extend(Check::Subscriber.warns(subscribers, lines_max));
     findings

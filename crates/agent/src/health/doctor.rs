@@ -2,7 +2,7 @@
 
 use super::{
     checks::check_all,
-    evidence::Facts,
+    evidence::{Facts, Probes},
     finding::{Check, LINES_MAX},
     late::{late_members, watch_for_stalls},
     metric::Counts,
@@ -10,7 +10,7 @@ use super::{
     summary::summarize,
 };
 use roundelay_client::{
-    api::v1::{Diagnosis, Finding, Severity, StatusResponse},
+    api::v1::{CheckedAgent, Diagnosis, Finding, Severity, StatusResponse},
     boot,
 };
 use std::{sync::Arc, time::Duration};
@@ -36,7 +36,8 @@ pub async fn diagnose(facts: &Facts, is_brief: bool) -> Diagnosis {
     findings.extend(Check::Fitness.warns(&late, is_brief.then_some(LINES_MAX)));
 
     let (severity, summary) = summarize(&facts.status, count_members(facts), Some(&findings));
-    Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false }
+    let answers = answers(&probes);
+    Diagnosis { summary, severity: severity.into(), findings, age_ms: 0, outdated: false, answers }
 }
 
 /// Shares one round of checks among all callers.
@@ -55,6 +56,7 @@ struct Round {
     situation: StatusResponse,
     members: usize,
     findings: Vec<Finding>,
+    answers: Vec<CheckedAgent>,
     counts: Counts,
 }
 
@@ -86,6 +88,7 @@ impl Doctor {
             findings: last.as_ref().map_or_default(|round| round.findings(current.is_some())),
             age_ms: last.as_ref().map_or(0, |round| round.age().as_millis() as u64),
             outdated: current.is_none(),
+            answers: current.map_or_default(|round| round.answers.clone()),
         }
     }
 
@@ -111,6 +114,7 @@ impl Doctor {
                 situation,
                 members: count_members(&facts),
                 findings: check_all(&facts, &probes, true),
+                answers: answers(&probes),
                 counts: Counts::of(&check_all(&facts, &probes, false)),
             }));
             drop(turn);
@@ -132,6 +136,15 @@ impl Round {
     fn age(&self) -> Duration {
         boot::now().saturating_sub(self.began)
     }
+}
+
+fn answers(probes: &Probes) -> Vec<CheckedAgent> {
+    let answers = probes.values().flatten().map(|probe| CheckedAgent {
+        name: probe.name.clone(),
+        version: probe.version.clone(),
+        took_us: probe.took.as_micros() as u64,
+    });
+    answers.collect()
 }
 
 fn count_members(facts: &Facts) -> usize {

@@ -35,7 +35,7 @@ pub struct Facts {
     /// The jobs, or the reason why they are unknown.
     pub jobs: Result<Vec<v1::JobInfo>, String>,
     /// The locks that are stuck, each with the reason.
-    pub stuck: Vec<(String, String)>,
+    pub stuck: Vec<(String, Description)>,
     /// The subscribers of this machine that are not well, each with the reason.
     pub subscribers: Vec<(String, Description)>,
     /// The running agents with another protocol number.
@@ -77,6 +77,16 @@ impl Facts {
 pub(crate) fn last_voters(examined: &v1::ExamineResponse) -> Vec<String> {
     let witness = Some(&examined.witness).filter(|name| !name.is_empty());
     examined.last_members.iter().chain(witness).cloned().collect()
+}
+
+pub(super) fn has_refused_link(examined: &v1::ExamineResponse, name: &str) -> bool {
+    examined.failed_links.iter().any(|link| link.peer == name && link.refused)
+}
+
+/// The words for two agents that do not accept each other's key or certificate.
+pub(super) struct Distrust {
+    pub(super) cause: &'static str,
+    pub(super) remedy: &'static str,
 }
 
 /// The results of the probes, by name.
@@ -215,6 +225,31 @@ impl Evidence<'_> {
         Some(&link.reason)
     }
 
+    /// Whether an agent runs at the address of a node, and either side refuses the link.
+    pub(super) fn is_refused(&self, name: &str) -> bool {
+        has_refused_link(self.examined, name)
+    }
+
+    /// Whether an agent runs at the address of a node, and either side refuses the key or the certificate of the other.
+    pub(super) fn is_distrusted(&self, name: &str) -> bool {
+        matches!(self.probes.get(name), Some(Err(Failure::Distrusted(_))))
+    }
+
+    /// Says why this agent and another one distrust each other, and what to do.
+    pub(super) fn distrust(&self) -> Distrust {
+        let own = self.examined.certificate.as_ref().and_then(|it| it.in_use.as_ref());
+
+        // A group key does not expire, and cannot become invalid.
+        if own.is_none_or(|own| own.valid_until == 0 && own.problem.is_empty()) {
+            Distrust { cause: "the keys differ", remedy: "Give all machines the same key file" }
+        } else {
+            Distrust {
+                cause: "one side does not accept the certificate of the other",
+                remedy: "Check the authorities and the expiry dates",
+            }
+        }
+    }
+
     /// Whether none of several other machines shows a sign of life. Even a closed port proves that the network works.
     pub(super) fn is_isolated(&self) -> bool {
         let has_link =
@@ -232,7 +267,8 @@ impl Evidence<'_> {
         let needs_links = |name: &str| {
             let is_candidate =
                 links.contains_key(name) || self.probes.get(name).is_some_and(Result::is_err);
-            (is_candidate || members.contains(name)) && self.refusal(name).is_none()
+            let has_other_fault = self.refusal(name).is_some() || self.is_distrusted(name);
+            (is_candidate || members.contains(name)) && !has_other_fault
         };
         let connected: BTreeSet<&str> =
             links.values().flatten().copied().filter(|it| needs_links(it)).collect();

@@ -1,7 +1,7 @@
 //! Checks that the group has a majority, and says how to recover if it has none.
 
 use super::{
-    evidence::Evidence,
+    evidence::{Distrust, Evidence},
     finding::Verdict,
     probe::{Failure, Fate},
     summary::stray_problem,
@@ -9,7 +9,7 @@ use super::{
 use roundelay_client::{
     api::{
         obstacle::{INIT_REMEDY, unanswered},
-        v1::{Promotion, member::State},
+        v1::{Majority, Promotion, member::State},
     },
     description::{Description, observed},
 };
@@ -25,6 +25,19 @@ const FORMER_MEMBER: &str = "The other machines have older data and lack the las
                              --fence-above if your resources check tokens";
 const IF_ONE_IS_MISSING: &str =
     "If a machine of a new group will not come, remove it from the list of every agent";
+
+/// What to do about the members that the agent misses.
+struct Remedy {
+    text: String,
+    /// The machines that the text begins by starting, if it does.
+    start: Option<String>,
+}
+
+impl From<String> for Remedy {
+    fn from(text: String) -> Self {
+        Self { text, start: None }
+    }
+}
 
 impl Evidence<'_> {
     pub(super) fn verdict(&self) -> Verdict {
@@ -57,7 +70,8 @@ impl Evidence<'_> {
 
         let role = if self.is_observer() { "observing" } else { "in" };
         let place = observed(format!("{role} the group (view {}), with a majority", status.view));
-        Ok(place.with_detail(&self.tolerance()))
+        let majority = self.working_majority();
+        Ok(place.with_detail(&majority.tolerance).with_majority(majority))
     }
 
     /// Explains why one member and the witness wait for the other member, although they are a majority (W4, W5). Both
@@ -123,7 +137,7 @@ impl Evidence<'_> {
     /// Explains why a majority waits, if it misses members (V5).
     fn stalled(&self) -> Option<Description> {
         let lost = self.unheard_as(&[Fate::Gone, Fate::Blank, Fate::Outdated, Fate::Unidentified]);
-        let remedy = self.remedy().filter(|_| !lost.is_empty())?;
+        let remedy = self.remedy().filter(|_| !lost.is_empty())?.text;
 
         let wait = format!(
             "locks and ordered messages wait until the group has removed {}",
@@ -193,23 +207,47 @@ impl Evidence<'_> {
             observed(cause).with_detail("locks and ordered messages wait until it can")
         };
         match self.remedy() {
-            Some(remedy) if self.is_isolated() => {
+            // Starting machines might not help an agent that is cut off itself.
+            Some(Remedy { text, .. }) if self.is_isolated() => {
                 stopped(&format!("reaches no other machine, so it {NO_MAJORITY}"))
-                    .with_remedy(format!("{CHECK_THIS_MACHINE}. {remedy}"))
+                    .with_remedy(format!("{CHECK_THIS_MACHINE}. {text}"))
             }
-            Some(remedy) => stopped(NO_MAJORITY).with_remedy(remedy),
+            Some(Remedy { text, start }) => {
+                let majority = Majority { needs: start.unwrap_or_default(), ..<_>::default() };
+                stopped(NO_MAJORITY).with_remedy(text).with_majority(majority)
+            }
             None => stopped(NO_MAJORITY),
         }
     }
 
-    /// Says what to do about the members that the agent misses.
-    fn remedy(&self) -> Option<String> {
+    fn remedy(&self) -> Option<Remedy> {
         // Declaring a working member dead would divide the group.
+        if let Some(text) = self.remedy_for_living() {
+            return Some(text.into());
+        }
+
+        let dead = self.unheard_as(&[Fate::Gone]);
+        let blank = self.unheard_as(&[Fate::Blank, Fate::Outdated]);
+        if !blank.is_empty() {
+            return Some(self.recovery_without_data(&dead, &blank).into());
+        }
+        (!dead.is_empty()).then(|| self.remedy_for_dead(&dead))
+    }
+
+    /// Says what to do about the missing members that run, or may run.
+    fn remedy_for_living(&self) -> Option<String> {
+        let distrusted: Vec<&str> = self.unheard().filter(|it| self.is_distrusted(it)).collect();
+        if !distrusted.is_empty() {
+            let Distrust { cause, remedy } = self.distrust();
+            let names = distrusted.join(", ");
+            return Some(format!("These members run, but {cause}: {names}. {remedy}"));
+        }
         if !self.unheard_as(&[Fate::Running]).is_empty() {
             return Some(
                 "Some members run, but are cut off; check the network between them".into(),
             );
         }
+
         let mut unidentified = self.unheard_as(&[Fate::Unidentified]);
         unidentified.extend(self.witness_as(&[Fate::Unidentified]));
         let is_unresolved =
@@ -219,24 +257,17 @@ impl Evidence<'_> {
                 "DNS fails for {name}, which may be alive; check the resolver of this machine"
             ));
         }
-        if !unidentified.is_empty() {
-            return Some(format!(
+        (!unidentified.is_empty()).then(|| {
+            format!(
                 "These machines may be alive, because their ports are open: {}. Run `roundelay doctor` there. Resume \
                  or restart an agent that hangs; otherwise check the network and its MTU",
                 unidentified.join(", ")
-            ));
-        }
-
-        let dead = self.unheard_as(&[Fate::Gone]);
-        let blank = self.unheard_as(&[Fate::Blank, Fate::Outdated]);
-        if !blank.is_empty() {
-            return Some(self.recovery_without_data(&dead, &blank));
-        }
-        (!dead.is_empty()).then(|| self.remedy_for_dead(&dead))
+            )
+        })
     }
 
     /// Says which machines to start, and how to continue if none of them returns.
-    fn remedy_for_dead(&self, dead: &[&str]) -> String {
+    fn remedy_for_dead(&self, dead: &[&str]) -> Remedy {
         let names = dead.join(", ");
 
         // One member and the witness are a majority, so something else keeps them apart.
@@ -246,17 +277,19 @@ impl Evidence<'_> {
             && !self.status.quorum
         {
             let force = self.force(dead).unwrap_or_else(|| NEW_GROUP.into());
-            return format!(
+            let text = format!(
                 "Start {names}, or check the witness {witness}, which runs but has not voted. It needs its old data \
                  directory, and cannot vote with --observer. Only if it cannot vote, and {names} is switched off for good: {force}"
             );
+            return Remedy { text, start: Some(names) };
         }
 
         // A majority that waits needs all of them (V5).
         let witness_fails = self.witness_as(&[Fate::Blank]).is_some();
         let needs = self.standing_without(&self.with_silent_witness(dead), witness_fails).needs;
-        let start = self.advise_start(&format!("Start {}", needs.unwrap_or(names)));
-        format!("{start}. {}", self.recovery(dead))
+        let needs = needs.unwrap_or(names);
+        let start = self.advise_start(&format!("Start {needs}"));
+        Remedy { text: format!("{start}. {}", self.recovery(dead)), start: Some(needs) }
     }
 
     /// Adds the witness to these members, if it shows no sign of life.
@@ -329,13 +362,13 @@ impl Evidence<'_> {
     }
 
     /// Says how many members may fail at once.
-    fn tolerance(&self) -> String {
+    fn working_majority(&self) -> Majority {
         // A working group does not probe a witness that has stopped.
         let is_up =
             |name: &&str| self.nodes.iter().any(|it| it.name == *name && it.state() == State::Up);
         let absent: Vec<&str> =
             self.unheard().chain(self.witness().filter(|it| !is_up(it))).collect();
-        self.standing_without(&absent, false).tolerance
+        Majority::working(self.standing_without(&absent, false))
     }
 }
 

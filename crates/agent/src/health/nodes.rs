@@ -1,7 +1,7 @@
 //! Checks whether the agent and the other nodes can reach each other.
 
 use super::{
-    evidence::{Evidence, Facts, Probes, last_voters},
+    evidence::{Evidence, Facts, Probes, has_refused_link, last_voters},
     finding::{Check, LINES_MAX, finding, is_problem},
     fleet,
     probe::{Failure, Probe, probe},
@@ -16,6 +16,7 @@ use roundelay_program::output::{OtherGroup, counted, first_names, shell_word};
 
 /// The most nodes outside the view that are probed.
 const OUTSIDERS_MAX: usize = 64;
+const START: &str = "Start it, or check the network";
 
 pub(super) async fn probe_all(facts: &Facts) -> Probes {
     let Facts { status, list, examined, sample, inspector, .. } = facts;
@@ -24,6 +25,11 @@ pub(super) async fn probe_all(facts: &Facts) -> Probes {
 
     let mut chosen = choose(&list.members, &status.node, &last_voters);
     chosen.extend(sample);
+    // Only a probe shows whether the key is the reason for a refusal.
+    let unprobed = list.members.iter().filter(|node| node.absent || is_dead_observer(node));
+    let refused = unprobed.filter(|node| has_refused_link(examined, &node.name));
+    let refused: Vec<_> = refused.filter(|it| !chosen.contains(it)).take(OUTSIDERS_MAX).collect();
+    chosen.extend(refused);
     if status.quorum {
         chosen.extend(fleet::awaited_observers(list).filter(|node| node.name != status.node));
     }
@@ -53,6 +59,9 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         {
             None
         }
+        Some(_) if is_dead_observer(node) && evidence.is_refused(&node.name) => {
+            Some(dead_observer(node, evidence))
+        }
         // The finding about the size covers an observer that should be a member.
         Some(_) if node.observer && !node.member && evidence.status.quorum => None,
         // The finding about its fitness says why it is no member.
@@ -65,7 +74,7 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         None if node.name != evidence.status.node && is_expected(node) => {
             Some(outsider(node, evidence))
         }
-        None => dead_observer(node, evidence),
+        None => is_dead_observer(node).then(|| dead_observer(node, evidence)),
     }
 }
 
@@ -78,8 +87,7 @@ pub(super) fn absent(evidence: &Evidence<'_>) -> Vec<Finding> {
     let members = evidence.members().count();
 
     let report = |v1::Member { name, .. }: &v1::Member| {
-        let start = evidence.advise_start("Start it");
-        let remedy = format!("{start}. If it is not coming back: {}", forget_command(name));
+        let remedy = remedy_for_absent(name, "Start it", evidence);
 
         let (severity, observation) = if members < SIZE_MIN {
             let members = counted(members, "member");
@@ -181,6 +189,9 @@ fn reachability(
     let reachable = |rest: &str| observed_at(address, |at| format!("reachable at {at}{rest}"));
     let responds_but =
         |fault: &str| observed_at(address, |at| format!("responds at {at}, but {fault}"));
+    let cannot_connect = |reason: &str| {
+        observed_at(address, |at| format!("{from} cannot connect to it at {at}")).quoting(reason)
+    };
     let outside = || {
         responds_but("is not in the group")
             .with_hint("`roundelay doctor` on that machine shows why")
@@ -191,12 +202,12 @@ fn reachability(
         (Err(why), refusal) if is_gone => {
             let why = refusal.unwrap_or(why);
             Err(observed(format!("gone; {} ({why})", effect_of_absence(status)))
-                .with_remedy(remedy_for_absent(name, evidence)))
+                .with_remedy(remedy_for_absent(name, START, evidence)))
         }
-        (_, Some(reason)) => {
-            Err(observed_at(address, |at| format!("{from} cannot connect to it at {at}"))
-                .quoting(reason))
+        (Err(why), refusal) if evidence.is_distrusted(name) => {
+            Err(cannot_connect(refusal.unwrap_or(why)).with_remedy(evidence.distrust().remedy))
         }
+        (_, Some(reason)) => Err(cannot_connect(reason)),
         (Err(why), _) if address.is_empty() => Err(observed(format!("not reachable: {why}"))),
         (Err(why), _) if probe.as_ref().is_err_and(Failure::is_of_dns) => {
             Err(observed(format!("{from} cannot resolve {address}: {why}"))
@@ -242,23 +253,41 @@ fn outsider(node: &v1::Member, evidence: &Evidence<'_>) -> Finding {
     let problem = if node.state() == v1::member::State::Up {
         observed("running, but not in the group").with_hint("its log shows why")
     } else {
-        observed("not connected").with_remedy(remedy_for_absent(&node.name, evidence))
+        observed("not connected").with_remedy(remedy_for_absent(&node.name, START, evidence))
     };
     finding(Check::Member, &node.name, Err(problem))
 }
 
-fn dead_observer(member: &v1::Member, evidence: &Evidence<'_>) -> Option<Finding> {
-    let v1::Member { name, address, observer, dispensable, .. } = member;
-    (*observer && !dispensable && member.state() == v1::member::State::Down).then(|| {
-        let remedy = remedy_for_absent(name, evidence);
-        let gone = observed_at(address, |at| format!("gone; this observer was last at {at}"));
-        finding(Check::Member, name, Err(gone.with_remedy(remedy)))
-    })
+fn is_dead_observer(node: &v1::Member) -> bool {
+    node.observer && !node.member && !node.dispensable && node.state() == v1::member::State::Down
 }
 
-fn remedy_for_absent(name: &str, evidence: &Evidence<'_>) -> String {
-    let start = evidence.advise_start("Start it, or check the network");
-    format!("{start}. If it is not coming back: {}", forget_command(name))
+fn dead_observer(
+    v1::Member { name, address, .. }: &v1::Member,
+    evidence: &Evidence<'_>,
+) -> Finding {
+    let mut gone = observed_at(address, |at| format!("gone; this observer was last at {at}"));
+    if let Some(reason) = evidence.refusal(name) {
+        gone = gone.quoting(reason);
+    }
+    finding(Check::Member, name, Err(gone.with_remedy(remedy_for_absent(name, START, evidence))))
+}
+
+/// Says how to bring a node back. The advice to `start` it applies only if no agent shows at its address.
+fn remedy_for_absent(name: &str, start: &str, evidence: &Evidence<'_>) -> String {
+    let advice = if evidence.is_distrusted(name) {
+        evidence.distrust().remedy
+    } else if evidence.is_refused(name) {
+        "Run `roundelay doctor` there to see why it cannot join"
+    } else if let Some(Err(Failure::Unidentified(_))) = evidence.probes.get(name) {
+        "Resume or restart its agent if that hangs; otherwise check the network and its MTU"
+    } else {
+        start
+    };
+
+    // Each of these lets the node return, with whatever data it has.
+    let advice = evidence.advise_start(advice);
+    format!("{advice}. If it is not coming back: {}", forget_command(name))
 }
 
 /// The command that removes a node from the member list.

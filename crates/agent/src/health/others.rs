@@ -2,10 +2,10 @@
 
 use super::{
     certificate::certificate,
-    evidence::Evidence,
+    evidence::{Distrust, Evidence},
     finding::{Check, finding},
     fitness,
-    probe::{Failure, Probe},
+    probe::Probe,
 };
 use roundelay::host::clock::wall_time;
 use roundelay_client::{
@@ -46,21 +46,13 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Vec<Finding> {
 fn other_keys(evidence: &Evidence<'_>) -> Option<Finding> {
     // An own certificate that has expired has its finding already, and so has a link that fails.
     let own = evidence.examined.certificate.as_ref()?.in_use.as_ref()?;
-    let others = evidence.probes.iter().filter(|(_, it)| matches!(it, Err(Failure::Distrusted(_))));
-    let others = others.map(|(name, _)| name.as_str());
+    let others = evidence.probes.keys().map(String::as_str).filter(|it| evidence.is_distrusted(it));
     let names: Vec<&str> = others.filter(|name| evidence.refusal(name).is_none()).collect();
     if names.is_empty() || !own.problem.is_empty() {
         return None;
     }
 
-    let (cause, remedy) = if own.valid_until == 0 {
-        ("the keys differ", "Give all machines the same key file")
-    } else {
-        (
-            "one side does not accept the certificate of the other",
-            "Check the authorities and the expiry dates",
-        )
-    };
+    let Distrust { cause, remedy } = evidence.distrust();
     let problem =
         observed(format!("new connections to {} fail, because {cause}", first_names(&names)))
             .with_remedy(format!("{remedy} before any agent restarts"));

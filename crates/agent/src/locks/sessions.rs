@@ -25,6 +25,7 @@ use roundelay_client::{
         v1::{self, lock_event::Kind},
     },
     boot::{self, nanos},
+    description::Description,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
@@ -96,7 +97,7 @@ impl LockSessions {
     }
 
     /// Names the processes of this machine that keep a lock, by lock.
-    pub(crate) async fn stuck_here(&self) -> BTreeMap<String, String> {
+    pub(crate) async fn stuck_here(&self) -> BTreeMap<String, Description> {
         stuck::on_this_machine(self.acquirer.node.name(), &self.grants, &self.holds).await
     }
 
@@ -118,6 +119,7 @@ impl LockSessions {
                 "its command on {} has ended, but the agent cannot release the lock without a majority",
                 holder.member
             );
+            lock.obstacle_headline.clone_from(&lock.obstacle);
         }
     }
 

@@ -6,16 +6,23 @@ use super::{
 };
 use crate::{health::lease_wait, os};
 use roundelay::{Name, host::thread::spawn_blocking};
-use roundelay_client::api::v1::{LockHolder, LockInfo};
+use roundelay_client::{
+    api::v1::{LockHolder, LockInfo},
+    description::{Description, observed},
+};
 use roundelay_program::output::first_names;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Says why a lock is blocked, as far as any member can know. `absent` are the machines that do not answer.
-pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority: bool) -> String {
+pub(crate) fn in_group(
+    lock: &LockInfo,
+    absent: &BTreeSet<String>,
+    has_majority: bool,
+) -> Option<Description> {
     // A detached hold does not depend on its machine.
     let is_lost = |holder: &LockHolder| !holder.detached && absent.contains(&holder.member);
 
-    if !has_majority && lock.waiting > 0 {
+    let reason = if !has_majority && lock.waiting > 0 {
         "nobody gets it until the group has a majority again".into()
     } else if lock.lease_ms.is_some() {
         lease_wait(0)
@@ -26,8 +33,9 @@ pub(crate) fn in_group(lock: &LockInfo, absent: &BTreeSet<String>, has_majority:
     } else if let Some(names) = machines(lock, |holder| holder.unrenewed) {
         format!("nothing on {names} renews the lock, so it is free when it expires")
     } else {
-        String::new()
-    }
+        return None;
+    };
+    Some(observed(reason))
 }
 
 /// Names the processes of this machine that keep a lock, by lock.
@@ -35,15 +43,15 @@ pub(super) async fn on_this_machine(
     name: &Name,
     grants: &Grants,
     holds: &LocalHolds,
-) -> BTreeMap<String, String> {
+) -> BTreeMap<String, Description> {
     let mut reasons = BTreeMap::new();
 
     for (lock, process) in grants.leftovers() {
-        let text = format!(
-            "its command has ended, but {process} on {name} still holds the lock. End that process, and add \
-             --close if it does not need the lock"
-        );
-        reasons.insert(lock.to_string(), text);
+        let reason = observed(format!(
+            "its command has ended, but {process} on {name} still holds the lock"
+        ))
+        .with_remedy("End that process, and add --close if it does not need the lock");
+        reasons.insert(lock.to_string(), reason);
     }
 
     for Orphan { lock, fence, .. } in holds.orphans().into_iter().filter(|it| it.is_unsupervised) {
@@ -51,11 +59,10 @@ pub(super) async fn on_this_machine(
         let process = spawn_blocking(move || os::process_with(&variables)).await.ok().flatten();
         let process = process.unwrap_or_else(|| format!("a process with ROUNDELAY_FENCE={fence}"));
 
-        let text = format!(
-            "its `roundelay lock` is gone, but {process} on {name} still holds the lock. Nothing stops that \
-             process if the lock is lost or broken"
-        );
-        reasons.insert(lock, text);
+        let cause =
+            format!("its `roundelay lock` is gone, but {process} on {name} still holds the lock");
+        let risk = "Nothing stops that process if the lock is lost or broken";
+        reasons.insert(lock, observed(format!("{cause}. {risk}")).with_headline(cause));
     }
     reasons
 }
@@ -75,8 +82,9 @@ mod tests {
     fn holder_is_not_blamed_for_a_missing_majority() {
         let holder = LockHolder { member: "web1".into(), unrenewed: true, ..<_>::default() };
         let lock = LockInfo { holders: vec![holder], ..<_>::default() };
+        let reason = |has_majority| in_group(&lock, &BTreeSet::new(), has_majority).unwrap().text;
 
-        assert!(in_group(&lock, &BTreeSet::new(), true).starts_with("nothing on web1 renews"));
-        assert!(in_group(&lock, &BTreeSet::new(), false).contains("majority"));
+        assert!(reason(true).starts_with("nothing on web1 renews"));
+        assert!(reason(false).contains("majority"));
     }
 }

@@ -317,6 +317,7 @@ impl LockTable {
             holders: holders.collect(),
             waiters: self.waiters.divide(&lock.lock, node.name(), lock.waiters),
             obstacle: String::new(),
+            obstacle_headline: String::new(),
         }
     }
 }

@@ -24,7 +24,7 @@ impl FindingLine {
 
         let mut lines: Vec<Self> = Vec::new();
         for (index, finding) in findings.iter().enumerate() {
-            let observation = labels.in_text(headline(finding));
+            let observation = labels.in_text(&finding.headline);
             let is_equal = |line: &&mut Self| {
                 line.observation == observation && kind(line.findings[0]) == kind(index)
             };
@@ -44,25 +44,6 @@ impl FindingLine {
     }
 }
 
-/// The obstacle of a lock is one text without a headline, so its first clause stands for it.
-fn headline(finding: &Finding) -> &str {
-    if finding.headline.is_empty() { first_clause(&finding.text) } else { &finding.headline }
-}
-
-/// A single word, such as "gone", keeps the clause that explains it.
-fn first_clause(text: &str) -> &str {
-    let first_word = text.find(' ').unwrap_or(0);
-    let is_end = |at: &usize| {
-        let (before, rest) = text.split_at(*at);
-        *at > first_word
-            && rest[1..].starts_with(' ')
-            && before.matches('(').count() == before.matches(')').count()
-    };
-
-    let end = text.match_indices(['.', ';']).map(|(at, _)| at).find(is_end);
-    &text[..end.unwrap_or(text.len())]
-}
-
 /// Lists as many names as fit, and counts the others.
 fn subjects(names: &[&str]) -> String {
     let first = |count: usize| match names.len() - count {
@@ -76,7 +57,7 @@ fn subjects(names: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_client::description::{observed, observed_at, obstacle};
+    use roundelay_client::description::{observed, observed_at};
 
     #[test]
     fn equal_findings_share_a_line_without_remedies() {
@@ -86,9 +67,8 @@ mod tests {
         };
         let descriptions = [
             unreachable("10.9.0.0:7464"),
-            obstacle(
-                "gone; the group works without it (no route; really). If it is lost: roundelay forget",
-            ),
+            observed("gone; the group works without it (no route; really)")
+                .with_remedy("If it is lost: roundelay forget"),
             unreachable("[::2]:7464"),
             unreachable("10.9.0.3:7464"),
             observed("cannot reach ip-10-9-0-1.ec2.internal"),

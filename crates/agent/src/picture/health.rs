@@ -10,17 +10,39 @@ use roundelay_client::{
     description::observed,
 };
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 #[derive(Serialize)]
 pub(super) struct Health {
     /// The agent that serves the page.
     node: String,
     summary: String,
+    /// The summary for the overview, which names the machines to start.
+    title: String,
     level: Level,
+    tolerance: Option<Tolerance>,
     #[serde(flatten)]
     findings: Findings,
+    /// The index of the finding that says why the agent has no majority.
+    urgent: Option<usize>,
+    /// This agent, and those that have answered the checks, by name.
+    answers: BTreeMap<String, Answer>,
     age_ms: u64,
     outdated: bool,
+}
+
+/// Which further failures the group survives.
+#[derive(Serialize)]
+struct Tolerance {
+    text: String,
+    has_spare: bool,
+}
+
+#[derive(Serialize)]
+struct Answer {
+    version: String,
+    /// None for this agent.
+    took_us: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -42,18 +64,52 @@ pub(super) fn describe(
     labels: &Labels,
 ) -> Health {
     let level = diagnosis.severity().into();
-    let v1::Diagnosis { summary, mut findings, age_ms, outdated, .. } = diagnosis;
+    let v1::Diagnosis { summary, mut findings, age_ms, outdated, answers, .. } = diagnosis;
     sort_by_urgency(&mut findings);
 
-    if let Some(text) = embargo(status) {
-        let severity = Severity::Warning.into();
-        let finding = v1::Finding { subject: "locks".into(), severity, ..<_>::default() };
-        findings.insert(0, observed(text).applied_to(finding));
-    }
+    let majority = findings.iter().find_map(|it| it.majority.clone()).unwrap_or_default();
+    let title = match majority.needs.as_str() {
+        "" => labels.in_text(&summary),
+        needs => labels.in_text(&format!("No majority: start {needs}")),
+    };
+    let tolerance = (!majority.tolerance.is_empty()).then(|| Tolerance {
+        text: labels.in_text(&majority.tolerance),
+        has_spare: majority.spare_members > 0,
+    });
 
-    let summary = labels.in_text(&summary);
-    let findings = Findings::new(findings, labels);
-    Health { node: labels.of(&status.node).into(), summary, level, findings, age_ms, outdated }
+    let embargo = embargo(status).map(|text| {
+        let severity = Severity::Warning.into();
+        observed(text).applied_to(v1::Finding {
+            subject: "locks".into(),
+            severity,
+            ..<_>::default()
+        })
+    });
+    let urgent = (!status.quorum && !outdated).then_some(usize::from(embargo.is_some()));
+
+    Health {
+        node: labels.of(&status.node).into(),
+        summary: labels.in_text(&summary),
+        title,
+        level,
+        tolerance,
+        findings: Findings::new(embargo.into_iter().chain(findings).collect(), labels),
+        urgent,
+        answers: with_own_answer(answers, status),
+        age_ms,
+        outdated,
+    }
+}
+
+fn with_own_answer(
+    others: Vec<v1::CheckedAgent>,
+    status: &v1::StatusResponse,
+) -> BTreeMap<String, Answer> {
+    let own = (status.node.clone(), Answer { version: status.version.clone(), took_us: None });
+    let other = |v1::CheckedAgent { name, version, took_us }| {
+        (name, Answer { version, took_us: Some(took_us) })
+    };
+    others.into_iter().map(other).chain([own]).collect()
 }
 
 impl Findings {

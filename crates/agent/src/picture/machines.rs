@@ -20,6 +20,8 @@ struct Machine {
     label: String,
     color: usize,
     role: &'static str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    witness: bool,
     state: &'static str,
     level: Level,
     address: String,
@@ -79,7 +81,8 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
         (false, false) => "not in the group",
     };
     let remark = match node.promotion() {
-        _ if node.witness => "keeps its vote as the witness",
+        _ if node.witness && node.observer => "keeps its vote as the witness",
+        _ if node.witness => "keeps its vote",
         _ if node.decides_tie => "decides a tie",
         _ if node.absent => "the group expects it back",
         _ if node.dispensable => "the group does not need it",
@@ -95,6 +98,7 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
         name: node.name,
         label,
         role,
+        witness: node.witness,
         state,
         level,
         address: node.address,

@@ -205,7 +205,9 @@ impl Service {
         }
 
         for lock in &mut answer.locks {
-            lock.obstacle = stuck::in_group(lock, &absent, group.has(Need::Vote));
+            if let Some(reason) = stuck::in_group(lock, &absent, group.has(Need::Vote)) {
+                lock.add_obstacle(reason);
+            }
         }
         Ok(answer)
     }
@@ -398,12 +400,9 @@ impl v1::agent_server::Agent for Service {
 
         let mut stuck = self.calls.sessions.stuck_here().await;
         for lock in &mut answer.get_mut().locks {
-            let Some(reason) = stuck.remove(&lock.lock) else { continue };
-            lock.obstacle = if lock.obstacle.is_empty() {
-                reason
-            } else {
-                format!("{}; {reason}", lock.obstacle)
-            };
+            if let Some(reason) = stuck.remove(&lock.lock) {
+                lock.add_obstacle(reason);
+            }
         }
         Ok(answer)
     }

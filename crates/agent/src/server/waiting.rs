@@ -164,7 +164,7 @@ impl Waiting {
     async fn examine(&self) -> v1::ExamineResponse {
         let address = self.join.clone();
         let reason = self.reason.borrow().clone();
-        let failed_links = vec![v1::FailedLink { peer: String::new(), address, reason }];
+        let failed_links = vec![v1::FailedLink { address, reason, ..<_>::default() }];
 
         let name = self.name.clone();
         let dir = self.data_dir.clone();

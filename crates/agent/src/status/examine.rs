@@ -54,10 +54,11 @@ impl Examiner {
     /// Runs the checks that ask no other agent.
     pub(crate) async fn examine_machine(&self) -> v1::ExamineResponse {
         let failed = self.node.failed_links().into_iter().filter(|link| link.peer.is_some());
-        let convert = |FailedLink { peer, address, reason, .. }| v1::FailedLink {
+        let convert = |FailedLink { peer, address, reason, is_refused }| v1::FailedLink {
             peer: peer.unwrap_or_default(),
             address,
             reason,
+            refused: is_refused,
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
 

@@ -41,9 +41,9 @@ pub(super) fn describe(
     });
 
     // The node has the last word. A group that is changing its members may be about to tolerate less, or be stuck.
-    let works = own.quorum && !own.changing && standing.needs.is_none();
-    Some(v1::Majority {
-        tolerance: if works { standing.tolerance } else { String::new() },
-        needs: standing.needs.filter(|_| !own.quorum).unwrap_or_default(),
-    })
+    if own.quorum && !own.changing && standing.needs.is_none() {
+        return Some(v1::Majority::working(standing));
+    }
+    let needs = standing.needs.filter(|_| !own.quorum).unwrap_or_default();
+    Some(v1::Majority { needs, ..<_>::default() })
 }

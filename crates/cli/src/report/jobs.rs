@@ -1,10 +1,9 @@
 //! The reports about jobs.
 
-use roundelay::{calendar::Zone, host::clock::wall_ms};
+use roundelay::host::clock::wall_ms;
+use roundelay_agent::job_text::{DueText, HistoryLine, JobText, KeptOutput, LastRun, took};
 use roundelay_client::api::v1;
-use roundelay_program::output::{
-    align, escape, exactly, fence_fields, lasting, output_elsewhere, run_output, run_result,
-};
+use roundelay_program::output::{align, escape, fence_fields, lasting};
 use serde::Serialize;
 
 /// A job with its last run. Points in time are milliseconds of Unix time.
@@ -34,9 +33,9 @@ pub(crate) struct JobLine {
     since_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     retired_ms: Option<u64>,
-    /// Where people find the output of the last failed run in the history, if that has none.
+    /// The same for people.
     #[serde(skip)]
-    output_elsewhere: Option<String>,
+    text: JobText,
 }
 
 /// Consecutive times of a schedule that had no run.
@@ -81,7 +80,7 @@ impl RunLine {
     pub(super) fn skipped(&self, job: &str) -> String {
         let Self { machine, called_ms, duration_ms, next_due_ms, mismatch, .. } = self;
         let when = ago(*called_ms);
-        let took = took(*duration_ms);
+        let took = cell(duration_ms.map(took).as_deref());
         let due = due(*next_due_ms);
 
         let advice = "If this is another job, give it its own name with --job; otherwise use the same flags everywhere";
@@ -99,28 +98,6 @@ impl RunLine {
             self.machine
         ))
     }
-
-    fn result(&self, is_running: bool) -> String {
-        let Self { exit_code, broken, .. } = *self;
-        let leftover = self.leftover.clone().unwrap_or_default();
-        run_result(&v1::Run { exit_code, broken, leftover, ..<_>::default() }, is_running)
-    }
-}
-
-impl DroppedLine {
-    fn row(&self, zone: &Zone) -> [String; 5] {
-        let reason = match self.reason.as_str() {
-            "late" => "too late",
-            "busy" => "lock was busy",
-            "made_up" => "made up for",
-            "changed" => "schedule changed",
-            other => other,
-        };
-
-        let mut times = vec![zone.format(self.first_ms), zone.format(self.last_ms)];
-        times.dedup();
-        ["-", "-", "-", &format!("dropped: {reason}"), &times.join(" to ")].map(escape)
-    }
 }
 
 impl From<v1::JobInfo> for JobLine {
@@ -133,7 +110,7 @@ impl From<v1::JobInfo> for JobLine {
         };
 
         Self {
-            output_elsewhere: output_elsewhere(&job.history),
+            text: JobText::new(&job),
             lock: job.lock,
             running: job.running,
             last: job.last.map(RunLine::from),
@@ -185,11 +162,10 @@ pub(super) fn describe(jobs: &[JobLine]) -> String {
         ["JOB", "SCHEDULE", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
     let mut parts =
         vec![align(&[titles].into_iter().chain(jobs.iter().map(row)).collect::<Vec<_>>())];
-    parts.extend(
-        jobs.iter().filter(|job| !job.history.is_empty() || !job.dropped.is_empty()).map(history),
-    );
-    parts.extend(jobs.iter().filter_map(output));
-    parts.extend(jobs.iter().filter_map(|job| job.output_elsewhere.clone()));
+    let texts = || jobs.iter().map(|job| &job.text);
+    parts.extend(texts().filter(|it| !it.history.is_empty()).map(|it| history(&it.history)));
+    parts.extend(texts().filter_map(|it| it.output.as_ref()).map(output));
+    parts.extend(texts().filter_map(|it| it.output_elsewhere.clone()));
 
     let findings = jobs.iter().flat_map(|job| {
         job.findings.iter().map(|finding| escape(&format!("{}: {}", job.name, finding.text)))
@@ -205,90 +181,40 @@ pub(crate) fn row(job: &JobLine) -> [String; 7] {
     } else {
         format!("{} (lock {})", job.name, job.lock)
     };
-    let schedule = match (&job.schedule, &job.timezone, job.every_ms) {
-        (Some(schedule), Some(zone), _) => format!("{schedule} {zone}"),
-        (.., Some(every_ms)) => format!("every {}", exactly(every_ms)),
-        _ => "-".into(),
-    };
-
-    let [when, machine, took, result] = match &job.last {
-        Some(last) => [
-            ago(last.called_ms),
-            escape(&last.machine),
-            took(last.duration_ms),
-            last.result(job.running),
-        ],
+    let [when, machine, took, result] = match &job.text.last {
+        Some(LastRun { called_ms, machine, took, result }) => {
+            [ago(*called_ms), escape(machine), cell(took.as_deref()), result.clone()]
+        }
         None => ["never", "-", "-", "-"].map(String::from),
     };
-    [escape(&name), escape(&schedule), when, machine, took, result, next(job)]
+    let next = match job.text.due {
+        DueText::Unknown => cell(None),
+        DueText::Words { words } => words.into(),
+        DueText::Countdown { time_ms } => due(Some(time_ms)),
+        DueText::Since { words, time_ms } => format!("{words} {}", ago(time_ms)),
+    };
+    [escape(&name), cell(job.text.schedule.as_deref()), when, machine, took, result, next]
 }
 
-fn next(job: &JobLine) -> String {
-    let is_overdue = job.overdue_ms.is_some_and(|overdue_ms| overdue_ms < wall_ms());
-
-    match &job.success {
-        _ if job.retired_ms.is_some() => "retired".into(),
-        _ if job.paused_ms.is_some() => "paused".into(),
-        Some(success) if is_overdue => format!("overdue: last success {}", ago(success.called_ms)),
-        None if is_overdue => "overdue".into(),
-        _ if job.schedule.is_none() && (job.running || job.every_ms.is_none()) => "-".into(),
-        _ => due(job.next_ms),
-    }
-}
-
-/// Lists the runs and the dropped times of a job, the newest first. The times are in the zone of its schedule.
-fn history(job: &JobLine) -> String {
-    let zone = zone(job.timezone.as_deref());
-
-    let row = |age: usize, run: &RunLine| {
-        let purpose = match (run.scheduled_ms, run.attempt) {
-            _ if run.out_of_turn => "--now".into(),
-            (Some(time_ms), Some(attempt @ 2..)) => {
-                format!("{}, attempt {attempt}", zone.format(time_ms))
-            }
-            (Some(time_ms), _) if time_ms / 60_000 != run.called_ms / 60_000 => {
-                zone.format(time_ms)
-            }
-            _ => String::new(),
-        };
-        let result = run.result(job.running && age == 0);
-        [zone.format(run.called_ms), escape(&run.machine), took(run.duration_ms), result, purpose]
+fn history(lines: &[HistoryLine]) -> String {
+    let row = |line: &HistoryLine| {
+        let [called, machine, took] =
+            [&line.called, &line.machine, &line.took].map(|it| cell(it.as_deref()));
+        [called, machine, took, escape(&line.result), escape(&line.purpose)]
     };
 
-    let mut rows = vec![["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from)];
-    let mut dropped = job.dropped.iter().rev().peekable();
-    for (age, run) in job.history.iter().rev().enumerate() {
-        let time_ms = run.scheduled_ms.unwrap_or(run.called_ms);
-        while let Some(later) = dropped.next_if(|times| times.first_ms > time_ms) {
-            rows.push(later.row(&zone));
-        }
-        rows.push(row(age, run));
-    }
-    rows.extend(dropped.map(|earlier| earlier.row(&zone)));
-    align(&rows)
+    let titles = ["CALLED", "MACHINE", "TOOK", "RESULT", "FOR"].map(String::from);
+    align(&[titles].into_iter().chain(lines.iter().map(row)).collect::<Vec<_>>())
 }
 
 /// Quotes the output that a job has kept. The margin keeps its lines from passing for those of this command.
-fn output(job: &JobLine) -> Option<String> {
-    let run = job.history.iter().rfind(|run| run.output.is_some())?;
-    let time = zone(job.timezone.as_deref()).format(run.called_ms);
-    let title = escape(&format!("Output of the failed run of {time} on {}:", run.machine));
-
-    let text = run_output(run.output.as_deref()?);
-    Some(format!("{title}\n  | {}", text.replace('\n', "\n  | ")))
+fn output(KeptOutput { called, machine, text }: &KeptOutput) -> String {
+    let title = escape(&format!("Output of the failed run of {called} on {machine}:"));
+    format!("{title}\n  | {}", text.replace('\n', "\n  | "))
 }
 
-/// Returns the zone of a schedule, or else that of this machine.
-pub(super) fn zone(name: Option<&str>) -> Zone {
-    name.map_or_else(Zone::local, Zone::new).unwrap_or_else(|_| Zone::utc())
-}
-
-fn took(ms: Option<u64>) -> String {
-    match ms {
-        None => "-".into(),
-        Some(ms @ ..1000) => format!("{ms} ms"),
-        Some(ms) => lasting(ms),
-    }
+fn cell(text: Option<&str>) -> String {
+    escape(text.unwrap_or("-"))
 }
 
 fn due(time_ms: Option<u64>) -> String {

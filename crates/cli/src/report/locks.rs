@@ -1,11 +1,7 @@
 //! The reports about locks: the events of a holder, and the list of all locks.
 
-use super::{
-    HoldLine, LIST_MAX,
-    jobs::{RunLine, zone},
-    names, tenths, waited,
-};
-use roundelay_agent::health::lease_wait;
+use super::{HoldLine, LIST_MAX, jobs::RunLine, names, tenths, waited};
+use roundelay_agent::{health::lease_wait, job_text::zone};
 use roundelay_client::api::v1;
 use roundelay_program::output::{
     HolderLine, Printable, escape, fence_fields, first_names, lasting,
@@ -102,6 +98,8 @@ pub(crate) struct LockLine {
     /// Why the lock is blocked, if it is.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) obstacle: String,
+    #[serde(skip)]
+    pub(crate) obstacle_headline: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -185,6 +183,7 @@ impl From<v1::LockInfo> for LockLine {
             lease_ms: lock.lease_ms,
             waiters: lock.waiters.into_iter().map(waiter).collect(),
             obstacle: lock.obstacle,
+            obstacle_headline: lock.obstacle_headline,
         }
     }
 }

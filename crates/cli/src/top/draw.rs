@@ -327,14 +327,16 @@ mod tests {
         let mut snapshot = snapshot(Instant::now(), 0, 5);
         let idle = |n| v1::LockInfo { lock: format!("idle{n}"), ..<_>::default() }.into();
         snapshot.work.as_mut().unwrap().locks.splice(0..0, (1..=20).map(idle));
-        let problem = |text: &str| v1::Finding {
+        let problem = |headline: &str, remedy: &str| v1::Finding {
             subject: "disk".into(),
             severity: Severity::Problem.into(),
-            text: text.into(),
+            headline: headline.into(),
+            text: format!("{headline}; {remedy}"),
             ..<_>::default()
         };
-        let long = format!("slow disk. {}", "very long ".repeat(200));
-        snapshot.diagnosis.findings = vec![problem("is full; make room"), problem(&long)];
+        let long = "very long ".repeat(200);
+        snapshot.diagnosis.findings =
+            vec![problem("is full", "make room"), problem("slow disk", &long)];
 
         let mut page = Page::new(snapshot);
         let rows = drawn(&page, 80, 24);

@@ -10,7 +10,7 @@ use ratatui::{
 use roundelay_agent::{FindingLine, Labels, health::sort_by_urgency};
 use roundelay_client::{
     api::v1::{Finding, Severity},
-    description::obstacle,
+    description::{Description, observed},
 };
 use roundelay_program::output::lasting;
 use textwrap::{Options, WordSeparator, WordSplitter};
@@ -149,13 +149,16 @@ fn collect(snapshot: &Snapshot) -> Vec<Finding> {
     }
 
     let severity = Severity::Warning.into();
-    let warning = |subject, text: String| {
-        obstacle(text).applied_to(Finding { subject, severity, ..<_>::default() })
+    let warning = |subject, description: Description| {
+        description.applied_to(Finding { subject, severity, ..<_>::default() })
     };
     // Without a majority, all locks are blocked for the reason that the summary gives.
     let locks = if snapshot.status.quorum { snapshot.locks() } else { &[] };
     let blocked = locks.iter().filter(|lock| !lock.obstacle.is_empty());
-    findings.extend(snapshot.embargo.clone().map(|text| warning("locks".into(), text)));
-    findings.extend(blocked.map(|it| warning(format!("lock {}", it.lock), it.obstacle.clone())));
+    findings.extend(snapshot.embargo.clone().map(|text| warning("locks".into(), observed(text))));
+    findings.extend(blocked.map(|lock| {
+        let obstacle = observed(&lock.obstacle).with_headline(lock.obstacle_headline.clone());
+        warning(format!("lock {}", lock.lock), obstacle)
+    }));
     findings
 }

@@ -27,6 +27,8 @@ pub struct Standing {
     pub tie_breaker: Option<String>,
     /// Which further failures the group survives.
     pub tolerance: String,
+    /// How many members may still fail, whichever they are.
+    pub spare_members: usize,
     /// The machines to start, if too few answer.
     pub needs: Option<String>,
 }
@@ -40,8 +42,10 @@ pub fn standing(voters: &Voters<'_>) -> Standing {
     let can_tie = voters.members.len().is_multiple_of(2) && voters.witness.is_none();
     let tie_breaker = voters.first.filter(|_| can_tie);
 
+    let running = voters.members.iter().filter(|name| !voters.absent.contains(name)).count();
     Standing {
-        tolerance: tolerance(voters, tie_breaker),
+        tolerance: tolerance(voters, running, tie_breaker),
+        spare_members: spare_members(voters.members.len(), running),
         needs: needs(voters, &absent, tie_breaker),
         tie_breaker: tie_breaker.map(String::from),
         absent: absent.into_iter().map(String::from).collect(),
@@ -71,6 +75,11 @@ impl<'a> Voters<'a> {
 }
 
 impl v1::Majority {
+    /// Describes a group that works.
+    pub fn working(Standing { tolerance, spare_members, .. }: Standing) -> Self {
+        Self { tolerance, spare_members: spare_members as u32, needs: String::new() }
+    }
+
     /// Says how the majority stands, if there is anything to say. The result is not escaped.
     pub fn sentence(&self) -> Option<String> {
         if !self.needs.is_empty() {
@@ -90,9 +99,8 @@ fn majority_of(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-fn tolerance(voters: &Voters<'_>, tie_breaker: Option<&str>) -> String {
+fn tolerance(voters: &Voters<'_>, running: usize, tie_breaker: Option<&str>) -> String {
     let members = voters.members.len();
-    let running = voters.members.iter().filter(|name| !voters.absent.contains(name)).count();
     let spare = match spare_members(members, running) {
         0 => "the loss of one member can stop it".into(),
         spare => format!("{spare} of its {members} members may still fail"),

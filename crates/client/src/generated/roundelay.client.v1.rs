@@ -458,6 +458,62 @@ pub struct JobInfo {
     /// Set if the job is retired (see OfferJobs): when its last offer ended.
     #[prost(uint64, optional, tag = "17")]
     pub retired_ms: ::core::option::Option<u64>,
+    /// When the job is due, by the clock of the member that answers.
+    #[prost(enumeration = "job_info::Due", tag = "18")]
+    pub due: i32,
+}
+/// Nested message and enum types in `JobInfo`.
+pub mod job_info {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Due {
+        /// Unknown: the job has no schedule or period, or its period depends on the run that is under way.
+        Unspecified = 0,
+        /// At next_ms, or now if that is not set.
+        Next = 1,
+        /// Since overdue_ms.
+        Overdue = 2,
+        /// Not before somebody resumes it.
+        Paused = 3,
+        /// Not before its next call.
+        Retired = 4,
+    }
+    impl Due {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "DUE_UNSPECIFIED",
+                Self::Next => "DUE_NEXT",
+                Self::Overdue => "DUE_OVERDUE",
+                Self::Paused => "DUE_PAUSED",
+                Self::Retired => "DUE_RETIRED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "DUE_UNSPECIFIED" => Some(Self::Unspecified),
+                "DUE_NEXT" => Some(Self::Next),
+                "DUE_OVERDUE" => Some(Self::Overdue),
+                "DUE_PAUSED" => Some(Self::Paused),
+                "DUE_RETIRED" => Some(Self::Retired),
+                _ => None,
+            }
+        }
+    }
 }
 /// Consecutive times of a schedule that had no run, for one reason.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -817,6 +873,9 @@ pub struct LockInfo {
     /// Why the lock is blocked, for people. Empty if nothing is wrong, and the holders only have to finish.
     #[prost(string, tag = "11")]
     pub obstacle: ::prost::alloc::string::String,
+    /// The obstacle for a list, without details and remedies.
+    #[prost(string, tag = "12")]
+    pub obstacle_headline: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockWaiter {
@@ -1118,6 +1177,9 @@ pub struct Majority {
     /// The machines to start, such as "web2 and web3 (one may be enough)". Empty if enough machines are running.
     #[prost(string, tag = "2")]
     pub needs: ::prost::alloc::string::String,
+    /// How many members may still fail, whichever they are. 0 without a majority.
+    #[prost(uint32, tag = "3")]
+    pub spare_members: u32,
 }
 /// Why a machine is unfit to vote. It then observes, unless the group needs it as a member.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1243,6 +1305,20 @@ pub struct Diagnosis {
     /// Whether the group has changed since, or the checks take too long. Only earlier problems and warnings are listed then.
     #[prost(bool, tag = "5")]
     pub outdated: bool,
+    /// The other agents that have answered the checks, sorted by name. Empty while the findings are outdated.
+    #[prost(message, repeated, tag = "6")]
+    pub answers: ::prost::alloc::vec::Vec<CheckedAgent>,
+}
+/// The answer of another agent to a check.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckedAgent {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub version: ::prost::alloc::string::String,
+    /// The time until the answer, including the lookup of its address, in microseconds.
+    #[prost(uint64, tag = "3")]
+    pub took_us: u64,
 }
 /// The result of one check.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1265,7 +1341,6 @@ pub struct Finding {
     #[prost(string, tag = "6")]
     pub cause: ::prost::alloc::string::String,
     /// The part of `text` that says what the check has found. It may quote another message, such as the error of a link.
-    /// This field and the next two are empty for the obstacle of a lock.
     #[prost(string, tag = "7")]
     pub observation: ::prost::alloc::string::String,
     /// The part of `text` that says what to do, if there is one.
@@ -1274,6 +1349,9 @@ pub struct Finding {
     /// The observation for a list, without details. Machines with the same problem have the same headline.
     #[prost(string, tag = "9")]
     pub headline: ::prost::alloc::string::String,
+    /// Only for the check "group": what `text` says about the majority. `needs` is set if starting machines is the remedy.
+    #[prost(message, optional, tag = "10")]
+    pub majority: ::core::option::Option<Majority>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExamineRequest {}
@@ -1334,6 +1412,9 @@ pub struct FailedLink {
     pub address: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// Whether one side refuses the other. Then an agent runs at the address.
+    #[prost(bool, tag = "4")]
+    pub refused: bool,
 }
 /// Result of writing a small file to the data directory and removing it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

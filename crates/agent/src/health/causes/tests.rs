@@ -115,6 +115,28 @@ fn separate_faults_keep_their_remedies() {
 }
 
 #[test]
+fn observer_with_another_key_is_not_told_to_start() {
+    let mut facts = facts("ab", "b", true);
+    facts.list.members[2].observer = true;
+    let refused = v1::FailedLink { peer: "c".into(), refused: true, ..<_>::default() };
+    facts.examined.failed_links.push(refused);
+
+    let found = trouble(&facts, Ok(member("b", "a")), Err(Failure::Distrusted(String::new())));
+    assert_eq!(causes(&found), [("c", "")]);
+    assert!(found[0].remedy.starts_with("Give all machines the same key file"), "{found:?}");
+}
+
+#[test]
+fn machines_to_start_are_named_only_if_that_is_the_remedy() {
+    let needs =
+        |b, c| trouble(&facts("abc", "", false), b, c).remove(0).majority.unwrap_or_default().needs;
+
+    assert_eq!(needs(closed(), closed()), "b and c (one may be enough)");
+    assert_eq!(needs(silent(), silent()), "");
+    assert_eq!(needs(closed(), Err(Failure::Distrusted(String::new()))), "");
+}
+
+#[test]
 fn findings_have_all_their_parts() {
     let inside = facts("ab", "b", true);
     let alone = facts("abc", "", false);

@@ -7,17 +7,17 @@ import { chip, digits, h, keyed, set, setText } from "./draw.js";
 /** @import { Level, Parts } from "./picture.d.ts" */
 /** @typedef {Node | string} Child */
 
-/** @type {[number, string][]} */
-const UNITS = [[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"], [1000, "s"]];
+/** @type {[number, number, string][]} Each unit with its length, and how often it has to fit. */
+const UNITS = [[86_400_000, 3, "days"], [3_600_000, 2, "h"], [60_000, 2, "min"]];
 /** Longer fencing tokens are shortened. Consecutive ones differ in their last digits. */
 const FENCE_DIGITS = 6;
 
 /**
- * Formats a duration, rounded down to the largest unit that fits twice.
+ * Formats a duration, rounded down to one unit, as the commands do.
  * @param {number} ms
  */
 export function lasting(ms) {
-  const [length, unit] = UNITS.find(([length]) => ms >= 2 * length) ?? [1000, "s"];
+  const [length, , unit] = UNITS.find(([length, count]) => ms >= count * length) ?? [1000, 0, "s"];
   return `${Math.floor(Math.max(ms, 0) / length)} ${unit}`;
 }
 
@@ -59,12 +59,18 @@ export function chips(group, names, limit) {
 }
 
 /**
- * A point in time, which `updateTimes` words relative to the present.
+ * A past point in time, whose age `updateTimes` writes.
  * @param {number} time
- * @param {string} [due] the word for a time that has passed, in place of its age
  * @returns {HTMLElement}
  */
-export const moment = (time, due) => h("time", { "data-ms": time, "data-due": due });
+export const moment = (time) => h("time", { "data-ms": time });
+
+/**
+ * A coming point in time. `updateTimes` writes how long it is away, or "now".
+ * @param {number} time
+ * @returns {HTMLElement}
+ */
+export const countdown = (time) => h("time", { "data-ms": time, "data-countdown": "" });
 
 /**
  * @param {HTMLElement} root
@@ -72,12 +78,12 @@ export const moment = (time, due) => h("time", { "data-ms": time, "data-due": du
  */
 export function updateTimes(root, { facts }) {
   for (const element of root.querySelectorAll("time")) {
-    const { ms, due } = element.dataset;
+    const { ms } = element.dataset;
     if (!ms) continue;
 
     const ahead = Number(ms) - facts.time;
-    const past = due ?? (ahead > -1000 ? "just now" : `${lasting(-ahead)} ago`);
-    setText(element, ahead > 1000 ? `in ${lasting(ahead)}` : past);
+    if ("countdown" in element.dataset) setText(element, ahead < 0 ? "now" : `in ${lasting(ahead + 999)}`);
+    else setText(element, ahead > -1000 ? "just now" : `${lasting(-ahead)} ago`);
     set(element, { title: facts.clock(Number(ms)) });
   }
 }

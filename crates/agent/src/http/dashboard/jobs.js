@@ -1,31 +1,45 @@
 // @ts-check
 // The jobs with their histories and next runs. Those with a problem come first.
 
-import { badge, card, lasting, moment, searchField, show, table } from "./cards.js";
+import { badge, card, countdown, moment, searchField, show, table } from "./cards.js";
 import { chip, digits, h, setText } from "./draw.js";
 import { showFindings } from "./findings.js";
 
 /** @import { Group } from "./group.js" */
-/** @import { Job, Run, View } from "./picture.d.ts" */
+/** @import { Due, HistoryLine, Job, View } from "./picture.d.ts" */
 
-/** @param {number} ms */
-const took = (ms) => (ms < 1000 ? `${ms} ms` : lasting(ms));
+/**
+ * Says when a job is due, as the column DUE of `roundelay jobs` does.
+ * @param {Due} due
+ * @returns {HTMLElement | string}
+ */
+export function dueText(due) {
+  switch (due.kind) {
+    case "unknown": return "";
+    case "words": return due.words;
+    case "countdown": return countdown(due.time_ms);
+    case "since": return h("span", {}, `${due.words} `, moment(due.time_ms));
+  }
+}
 
 /**
  * @param {Group} group
  * @param {Job} job
  * @param {Set<string>} opened the jobs whose history is open, which outlasts a change of the job
  */
-function history(group, { name, runs, output_elsewhere }, opened) {
-  const rows = table(["Started", "Machine", "Took", "Result"], (/** @type {Run} */ run) => [
-    group.facts.clock(run.called_ms) + (run.out_of_turn ? ", with --now" : ""),
-    chip(group, run.machine),
-    run.duration_ms === null ? "" : took(run.duration_ms),
-    badge(run.level, run.result),
-  ]);
-  rows.update(runs, "It has not run yet.");
+function history(group, { name, history: lines, output_elsewhere }, opened) {
+  // Two runs within a second can have equal lines.
+  const position = (/** @type {HistoryLine} */ line) => lines.indexOf(line);
+  const rows = table(["Called", "Machine", "Took", "Result", "For"], (/** @type {HistoryLine} */ line) => [
+    line.called ?? "",
+    line.machine === null ? "" : chip(group, line.machine),
+    line.took ?? "",
+    badge(line.level, line.result),
+    line.purpose,
+  ], position);
+  rows.update(lines, "It has not run yet.");
 
-  const marks = h("span", { class: "marks", "aria-hidden": "true" }, ...runs.toReversed().map((run) => h("i", { class: run.level })));
+  const marks = h("span", { class: "marks", "aria-hidden": "true" }, ...lines.toReversed().map((line) => h("i", { class: line.level })));
   const ontoggle = () => (details.open ? opened.add(name) : opened.delete(name));
   const details = h("details", { open: opened.has(name) ? "" : null, ontoggle }, h("summary", {}, "History", marks), rows,
     output_elsewhere ? h("p", { class: "none" }, output_elsewhere) : "");
@@ -38,16 +52,15 @@ function history(group, { name, runs, output_elsewhere }, opened) {
  * @param {Job} job
  * @param {Set<string>} opened
  */
-function output(group, { name, runs }, opened) {
-  const run = runs.find((it) => it.output);
-  if (!run) return "";
+function output(group, { name, output: kept }, opened) {
+  if (!kept) return "";
 
   // No name of a job has a line break.
   const key = `${name}\noutput`;
   const ontoggle = () => (details.open ? opened.add(key) : opened.delete(key));
   const details = h("details", { open: opened.has(key) ? "" : null, ontoggle },
-    h("summary", {}, `Output of the failed run of ${group.facts.clock(run.called_ms)} on `, chip(group, run.machine)),
-    h("pre", { class: "text output" }, run.output));
+    h("summary", {}, `Output of the failed run of ${kept.called} on `, chip(group, kept.machine)),
+    h("pre", { class: "text output" }, kept.text));
   return details;
 }
 
@@ -57,16 +70,17 @@ function output(group, { name, runs }, opened) {
  * @param {Set<string>} opened
  */
 function jobItem(group, job, opened) {
-  const [last] = job.runs;
+  const { last } = job;
+  const due = dueText(job.due);
   const fact = (/** @type {string} */ title, /** @type {(Node | string)[]} */ ...value) => h("div", {}, h("dt", {}, title), h("dd", {}, ...value));
 
   return h("li", { class: "job" },
     h("div", { class: "head" }, h("h2", { class: "text" }, job.name), badge(job.level, job.state)),
     showFindings(h("ul", { class: "findings" }), job.lines, job.findings),
     h("dl", {},
-      fact("Schedule", job.schedule || "none"),
+      fact("Schedule", job.schedule ?? "none"),
       last ? fact("Last run", moment(last.called_ms), " on ", chip(group, last.machine), `: ${last.result}`) : fact("Last run", "never"),
-      job.next_ms === null ? "" : fact("Next run", moment(job.next_ms, "due now")),
+      due && fact("Due", due),
       job.lock === job.name ? "" : fact("Lock", job.lock)),
     output(group, job, opened),
     history(group, job, opened));

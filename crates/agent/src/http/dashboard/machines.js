@@ -13,13 +13,12 @@ const ROWS_MAX = 200;
  * The role of a machine, as `roundelay members` names it. A witness is in no view, but the group counts on its vote.
  * @param {Machine} machine
  */
-export const roleOf = ({ role, remark }) => (role === "not in the group" && remark?.endsWith("witness") ? "witness" : role);
+export const roleOf = ({ role, witness }) => (witness && role === "not in the group" ? "witness" : role);
 
 /** @param {Machine} machine */
 function roleCell(machine) {
-  const role = roleOf(machine);
-  const remark = role === "witness" ? "keeps its vote" : machine.remark;
-  return h("span", {}, role, ...(remark ? [" ", h("span", { class: "note" }, `(${remark})`)] : []));
+  const { remark } = machine;
+  return h("span", {}, roleOf(machine), ...(remark ? [" ", h("span", { class: "note" }, `(${remark})`)] : []));
 }
 
 /** @type {View["open"]} */

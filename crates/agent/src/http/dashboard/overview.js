@@ -1,11 +1,11 @@
 // @ts-check
 // Says which machine is in trouble and which further failures the group survives, and then summarizes the other pages.
 
-import { badge, card, chips, lasting, moment, table } from "./cards.js";
+import { badge, card, chips, lasting, table } from "./cards.js";
 import { chip, digits, h, set, setText } from "./draw.js";
 import { eventList } from "./events.js";
 import { showFindings } from "./findings.js";
-import { noJobs } from "./jobs.js";
+import { dueText, noJobs } from "./jobs.js";
 import { noLocks, withoutHistory } from "./locks.js";
 import { roleOf } from "./machines.js";
 import { describe, ringPicture } from "./ring.js";
@@ -18,15 +18,6 @@ import { describe, ringPicture } from "./ring.js";
 const LINES_MAX = 7;
 const NAMES_MAX = 3;
 
-/** The parts of findings that the overview shows unfolded. `crates/agent/src/health` words them. */
-const TOLERANCE = /with a majority; (.+)/;
-const HAS_SPARE = /may still fail/;
-const NO_MAJORITY = /cannot reach a majority/;
-/** An agent that may itself be cut off begins with other words, because starting a machine might not help. */
-const TO_START = /^cannot reach a majority.*?\. Start (.+?)(?:\. |$)/;
-const VERSION = /^all members that answer run (\S+)/;
-const RESPONSE_TIME = /^reachable at \S+ in ([\d.]+ ms)/;
-
 /**
  * The title of a summary, and the link to its page.
  * @param {string} title
@@ -38,27 +29,13 @@ const heading = (title, view) => [h("h2", {}, title), h("a", { href: `#${view}`,
 const further = (total) => (total > LINES_MAX ? `and ${digits(total - LINES_MAX)} more` : "");
 
 /**
- * Returns the part that a pattern captures in the first finding that it matches.
- * @param {Finding[]} findings
- * @param {RegExp} pattern
- */
-const quote = (findings, pattern) => findings.map(({ text }) => pattern.exec(text)?.[1]).find(Boolean) ?? "";
-
-/**
- * The findings, unless the group may have changed since the checks.
+ * The results of the checks, unless the group may have changed since.
  * @param {Group} group
  */
-function currentFindings({ facts }) {
+function currentHealth({ facts }) {
   const health = facts.parts.health;
-  return !health || health.outdated || facts.isInDoubt("health") ? [] : health.findings;
+  return !health || health.outdated || facts.isInDoubt("health") ? null : health;
 }
-
-/**
- * Replaces the names in a sentence by the labels of the machines.
- * @param {Group} group
- * @param {string} text
- */
-const withLabels = (group, text) => text.replace(/[^ ,]+/g, (word) => group.label(word));
 
 /**
  * @param {Group} group
@@ -79,24 +56,24 @@ function health(group) {
 
   function fill() {
     const { level, text } = group.facts.summary();
-    const toStart = quote(currentFindings(group), TO_START);
-    setText(title, toStart ? `No majority: start ${withLabels(group, toStart)}` : text);
+    const current = currentHealth(group);
+    setText(title, current?.title ?? text);
     // The header leaves a problem to this title.
     set(title, { "aria-live": level === "bad" ? "polite" : null });
     set(frame, { "data-level": level });
     set(remedy, { hidden: group.facts.isSilent && !group.facts.refusal ? null : "" });
 
-    const survived = quote(currentFindings(group), TOLERANCE);
-    setText(tolerance, survived && `The group has a majority; ${withLabels(group, survived)}.`);
-    set(tolerance, { class: HAS_SPARE.test(survived) ? "tolerance" : "tolerance wait", hidden: survived ? null : "" });
+    const survived = current?.tolerance;
+    setText(tolerance, survived ? `The group has a majority; ${survived.text}.` : "");
+    set(tolerance, { class: survived?.has_spare ? "tolerance" : "tolerance wait", hidden: survived ? null : "" });
 
-    const { findings = [], lines = [], outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
+    const { findings = [], lines = [], urgent = null, outdated = false, age_ms: ageMs = 0 } = group.facts.parts.health ?? {};
     const checked = findings.length && !group.facts.isSilent ? [`checked ${lasting(ageMs)} ago`] : [];
     setText(age, [...checked, ...(outdated ? ["checking now…"] : [])].join("; "));
     problems.classList.toggle("outdated", outdated);
 
     const good = findings.filter(isGood);
-    const outage = lines.find(({ observation }) => NO_MAJORITY.test(observation));
+    const outage = lines.find((line) => line.findings[0] === urgent);
     showFindings(problems, lines.filter((line) => !isGood(findings[line.findings[0]])), findings, outage);
     showFindings(passed, lines.filter((line) => isGood(findings[line.findings[0]])), findings);
     setText(count, `${good.length} ${good.length === 1 ? "check has" : "checks have"} passed`);
@@ -136,14 +113,12 @@ function machines(group) {
   const isInTrouble = (/** @type {Machine} */ { level }) => level === "bad" || level === "wait";
 
   /**
-   * Adds the results of the checks, which ask only members. Different versions are a finding of their own.
+   * Adds the results of the checks, which ask no observers.
    * @param {Machine} machine
    */
   function withChecks(machine) {
-    const findings = currentFindings(group);
-    const passed = findings.filter(({ subject, level }) => subject === machine.name && level === "good");
-    const hasResponded = machine.role === "member" && machine.level === "good" && (passed.length > 0 || machine.name === group.self);
-    return { ...machine, version: hasResponded ? quote(findings, VERSION) : "", time: hasResponded ? quote(passed, RESPONSE_TIME) : "" };
+    const answer = machine.level === "good" ? currentHealth(group)?.answers[machine.name] : undefined;
+    return { ...machine, version: answer?.version ?? "", time: answer?.took_us ? `${(answer.took_us / 1000).toFixed(1)} ms` : "" };
   }
 
   function fill() {
@@ -183,8 +158,8 @@ function locks(group) {
  */
 function jobs(group) {
   const rest = h("p", { class: "note lead" });
-  const rows = table(["Job", "State", "Next run"], (/** @type {Job} */ { name, level, state, next_ms: next }) =>
-    [h("span", { class: "text" }, name), badge(level, state), next === null ? "" : moment(next, "due now")]);
+  const rows = table(["Job", "State", "Due"], (/** @type {Job} */ { name, level, state, due }) =>
+    [h("span", { class: "text" }, name), badge(level, state), dueText(due)]);
   const frame = card(group, { part: "jobs", head: heading("Jobs", "jobs") }, rows, rest);
 
   function fill() {

@@ -11,9 +11,14 @@ export interface FindingLine { subject: string; observation: string; findings: n
 export interface Health {
   node: string;
   summary: string;
+  title: string;
   level: Level;
+  tolerance: { text: string; has_spare: boolean } | null;
   findings: Finding[];
   lines: FindingLine[];
+  /** The index of the finding that says why the agent has no majority. */
+  urgent: number | null;
+  answers: Record<string, { version: string; took_us: number | null }>;
   age_ms: number;
   outdated: boolean;
 }
@@ -23,7 +28,8 @@ export interface Machine {
   label: string;
   color: number;
   role: "member" | "observer" | "not in the group";
-  state: string;
+  witness?: true;
+  state: "online" | "not responding" | "has left" | "offline";
   level: Level;
   address: string;
   zone?: string;
@@ -48,27 +54,35 @@ export interface Lock {
   sentence: string;
 }
 
-export interface Run {
-  called_ms: number;
-  machine: string;
-  duration_ms: number | null;
+/** A run, or consecutive times of a schedule that had none. */
+export interface HistoryLine {
+  called: string | null;
+  machine: string | null;
+  took: string | null;
   result: string;
+  purpose: string;
   level: Level;
-  out_of_turn: boolean;
-  output: string | null;
 }
+
+export type Due =
+  | { kind: "unknown" }
+  | { kind: "words"; words: string }
+  | { kind: "countdown"; time_ms: number }
+  | { kind: "since"; words: string; time_ms: number };
 
 export interface Job {
   name: string;
   lock: string;
-  schedule: string;
   state: string;
   level: Level;
-  next_ms: number | null;
+  schedule: string | null;
+  last: { called_ms: number; machine: string; took: string | null; result: string } | null;
+  due: Due;
+  history: HistoryLine[];
+  output: { called: string; machine: string; text: string } | null;
+  output_elsewhere: string | null;
   findings: Finding[];
   lines: FindingLine[];
-  runs: Run[];
-  output_elsewhere: string | null;
 }
 
 export interface TopicLine { topic: string; origin: string; time_ms: number; text: string }

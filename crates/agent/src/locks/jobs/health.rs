@@ -6,7 +6,7 @@ use roundelay::{
     jobs::{Attempt, Cause, Definition, Job, Schedule, Timing},
 };
 use roundelay_client::{
-    api::v1::JobFinding,
+    api::v1::{JobFinding, job_info::Due},
     description::{Description, observed},
 };
 use roundelay_program::output::{first_names, shell_word};
@@ -100,6 +100,23 @@ impl<'a> Health<'a> {
         Some(calendar.next_after(missed_ms)?.min(missed_ms + DELAY_MAX_MS))
     }
 
+    pub(super) fn due(&self) -> Due {
+        // The next period begins only if the run that is under way succeeds.
+        let has_period = !self.is_running && self.period_ms().is_some_and(|ms| ms > 0);
+
+        if self.job.retired_ms().is_some() {
+            Due::Retired
+        } else if self.job.paused().is_some() {
+            Due::Paused
+        } else if self.is_overdue() {
+            Due::Overdue
+        } else if self.schedule().is_some() || has_period {
+            Due::Next
+        } else {
+            Due::Unspecified
+        }
+    }
+
     pub(super) fn findings(&self) -> Vec<JobFinding> {
         let overdue = |it: Description| JobFinding { overdue: true, ..it.into() };
         let warning = |it: Description| JobFinding { warning: true, ..it.into() };
@@ -115,6 +132,10 @@ impl<'a> Health<'a> {
             self.pause().map(warning),
         ];
         findings.into_iter().flatten().collect()
+    }
+
+    fn is_overdue(&self) -> bool {
+        self.overdue_ms().is_some_and(|overdue_ms| overdue_ms < self.now_ms)
     }
 
     fn settled_ms(&self) -> Option<u64> {
@@ -156,7 +177,9 @@ impl<'a> Health<'a> {
     }
 
     fn delay(&self) -> Option<Description> {
-        self.overdue_ms().filter(|overdue_ms| *overdue_ms < self.now_ms)?;
+        if !self.is_overdue() {
+            return None;
+        }
 
         let settled_ms = self.settled_ms()?;
         let missed = match self.calendar.as_ref().and_then(|it| it.next_after(settled_ms)) {
@@ -402,6 +425,14 @@ pub(super) mod tests {
 
         assert_eq!(findings(&job, false, 24), "");
         assert!(findings(&job, false, 25).starts_with("overdue: no run for Sat 2027-01-02 00:00"));
+    }
+
+    #[test]
+    fn failed_job_also_becomes_overdue() {
+        let job = job("@daily", &[(0, Some(0)), (24, Some(3))]);
+        let due = |hour: u64| Health::new(&job, false, FRIDAY + hour * HOUR + 1).due();
+
+        assert_eq!([due(24), due(25)], [Due::Next, Due::Overdue]);
     }
 
     #[test]

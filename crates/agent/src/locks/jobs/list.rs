@@ -83,6 +83,7 @@ async fn describe(job: &Job, table: &LockTable) -> v1::JobInfo {
         overdue_ms: health.overdue_ms(),
         paused_ms: job.paused().map(|pause| pause.time_ms),
         retired_ms: job.retired_ms(),
+        due: health.due().into(),
         findings: health.findings(),
     }
 }

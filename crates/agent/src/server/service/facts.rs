@@ -4,7 +4,10 @@ use super::Service;
 use crate::health::{Depth, Facts, Inspector, causes::explain_job, last_voters, subscribers};
 use roundelay::LockName;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::api::v1::{self, agent_server::Agent as _};
+use roundelay_client::{
+    api::v1::{self, agent_server::Agent as _},
+    description::{Description, observed},
+};
 use roundelay_program::node::storage;
 use std::ops::Bound;
 use tonic::Request;
@@ -120,11 +123,13 @@ impl Service {
     }
 
     /// The locks that nobody renews, each with the reason.
-    async fn unrenewed_locks(&self) -> Vec<(String, String)> {
+    async fn unrenewed_locks(&self) -> Vec<(String, Description)> {
         let request = v1::LocksRequest { unrenewed: true, ..Default::default() };
         let locks = self.locks(Request::new(request)).await.map(|it| it.into_inner().locks);
 
         let blocked = locks.into_iter().flatten().filter(|lock| !lock.obstacle.is_empty());
-        blocked.map(|lock| (lock.lock, lock.obstacle)).collect()
+        blocked
+            .map(|it| (it.lock, observed(it.obstacle).with_headline(it.obstacle_headline)))
+            .collect()
     }
 }

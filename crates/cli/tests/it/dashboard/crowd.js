@@ -43,7 +43,8 @@
     const grants = Array.from({ length: 90 }, (_, age) => ({ name: after(fence + 2 * MEMBERS, -age), fence: String(fence + 90 - age), slot: null,
       since_ms: Date.now() - 333 * (age + 1), until_ms: age ? Date.now() - 333 * age : null })).reverse();
     const list = [{ name: "nightly", state: "held", level: "good", mode: "", at: null, holders, grants, waiters, waiting: 3, obstacle: "", sentence: "" }];
-    const health = { node: NAMES[0], summary: "All 50 members are online", level: "good", findings: [], lines: [], age_ms: 0, outdated: false };
+    const summary = "All 50 members are online";
+    const health = { node: NAMES[0], summary, title: summary, level: "good", tolerance: null, findings: [], lines: [], urgent: null, answers: {}, age_ms: 0, outdated: false };
     const parts = { health, locks: { list, total: 1, notes: [], watched_ms: 0 }, jobs: { list: [], total: 0 }, events: [] };
     const freshness = Object.fromEntries([...Object.keys(parts), "machines"].map((name) => [name, { read_ms: Date.now(), doubt: null }]));
     return { time_ms: Date.now(), freshness, parts: isFirst ? { ...parts, machines } : parts };

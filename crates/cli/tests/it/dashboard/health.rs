@@ -8,7 +8,21 @@ use crate::harness::{
 };
 use serde_json::{Value, json};
 
-/// The overview quotes parts of the findings, so this test notices if their words change.
+/// Changes the words of all findings and remarks before the page reads them.
+const REWORD: &str = "return import('/facts.js').then(({ Facts }) => {
+    const take = Facts.prototype.take;
+    const reword = (key, value) => (['text', 'observation', 'remark'].includes(key) ? value.toUpperCase() : value);
+    const reworded = (items) => JSON.parse(JSON.stringify(items), reword);
+
+    Facts.prototype.take = function (update) {
+        const { health, machines } = update.parts;
+        if (health) Object.assign(health, reworded({ findings: health.findings, lines: health.lines }));
+        if (machines) machines.list = reworded(machines.list);
+        take.call(this, update);
+    };
+})";
+
+/// The overview takes its facts from data, so it shows them whatever words the findings have.
 #[test]
 fn dead_members_are_shown() {
     const MACHINES: &str = "[data-part=machines] tbody";
@@ -17,6 +31,9 @@ fn dead_members_are_shown() {
     let mut group = Group::joined(3, "");
     if let Some(browser) = &browser {
         browser.open(&format!("http://{}/", group.address(0)));
+        browser.run(REWORD);
+        browser
+            .wait("return document.querySelector('.diagnosis')?.textContent.includes('REACHABLE')");
         browser.wait_text(".tolerance:not(.wait)", "1 of its 3 members may still fail");
         browser.wait_text(MACHINES, concat!("web2\tonline\tmember\t", env!("CARGO_PKG_VERSION")));
         browser.wait_text(MACHINES, " ms");
@@ -35,7 +52,7 @@ fn dead_members_are_shown() {
 
         group.kill(&[1]);
         browser.wait_text("h1", "No majority: start web2 and web3 (one may be enough)");
-        browser.wait_text(".diagnosis", "Only if");
+        browser.wait_text(".diagnosis", "ONLY IF");
         browser.wait_count(".tolerance[hidden]", 1);
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! With `SCREENSHOTS=1`, the tests save each page in `target/tmp`: light, dark and narrow.
 
+mod jobs;
+mod remedies;
+
 use crate::harness::{
     Group, Process, assert_contains, free_ports, ms,
     terminal::{Terminal, has_terminal},

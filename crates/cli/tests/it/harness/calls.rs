@@ -94,3 +94,32 @@ impl Client {
         self.ticket.unwrap()
     }
 }
+
+/// Calls the job `nightly` with this clock, and ends its run with this exit code. Returns whether it was due.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn call_job(port: u16, job: &v1::Job, called_ms: u64, exit_code: u32) -> bool {
+    // An agent refuses its own calls if they are old, but cannot tell the age of those of an observer.
+    let job =
+        Some(v1::Job { called_ms: Some(called_ms), machine: "observer".into(), ..job.clone() });
+    let mut calls = connect(port).await;
+    let request = v1::LockRequest { lock: "nightly".into(), job, ..<_>::default() };
+
+    let mut events = calls.lock(relayed(request)).await.unwrap().into_inner();
+    loop {
+        match events.message().await.unwrap().unwrap().kind.unwrap() {
+            v1::lock_event::Kind::Skipped(_) => return false,
+            v1::lock_event::Kind::Granted(v1::Granted { ticket, .. }) => {
+                calls
+                    .unlock(v1::UnlockRequest {
+                        ticket,
+                        exit_code: Some(exit_code),
+                        ..<_>::default()
+                    })
+                    .await
+                    .unwrap();
+                return true;
+            }
+            _ => {}
+        }
+    }
+}

@@ -3,11 +3,10 @@
 use super::{UNTIL_GO, runs, start_command, trio};
 use crate::harness::{
     Group, Process, assert_contains,
-    calls::{connect, relayed, v1},
+    calls::{call_job, v1},
     is_alive, secs, signal, wait_until,
 };
 use std::{collections::BTreeSet, time::UNIX_EPOCH};
-use v1::lock_event::Kind;
 
 /// Its next time does not come during a test.
 const YEARLY: &str = "lock report --schedule '0 0 29 2 *' --timezone UTC";
@@ -18,35 +17,6 @@ fn with_observer() -> Group {
     let mut group = trio();
     group.observe(3);
     group
-}
-
-/// Makes a call with this clock, and ends its run with this exit code. Returns whether it was due.
-#[tokio::main(flavor = "current_thread")]
-async fn call(port: u16, job: &v1::Job, called_ms: u64, exit_code: u32) -> bool {
-    // An agent refuses its own calls if they are old, but cannot tell the age of those of an observer.
-    let job =
-        Some(v1::Job { called_ms: Some(called_ms), machine: "observer".into(), ..job.clone() });
-    let mut calls = connect(port).await;
-    let request = v1::LockRequest { lock: "nightly".into(), job, ..<_>::default() };
-
-    let mut events = calls.lock(relayed(request)).await.unwrap().into_inner();
-    loop {
-        match events.message().await.unwrap().unwrap().kind.unwrap() {
-            Kind::Skipped(_) => return false,
-            Kind::Granted(v1::Granted { ticket, .. }) => {
-                calls
-                    .unlock(v1::UnlockRequest {
-                        ticket,
-                        exit_code: Some(exit_code),
-                        ..<_>::default()
-                    })
-                    .await
-                    .unwrap();
-                return true;
-            }
-            _ => {}
-        }
-    }
 }
 
 #[test]
@@ -61,8 +31,8 @@ fn repetition_and_summer_time_drop_no_run() {
         v1::Job { schedule: "0 */6 * * *".into(), ..berlin },
     ] {
         let calls = [(0, 1), (3, 0), (4, 0), (5, 0), (10, 0), (11, 0)];
-        let due =
-            calls.map(|(hours, code)| call(group.ports[0], &job, MIDNIGHT + hours * HOUR, code));
+        let due = calls
+            .map(|(hours, code)| call_job(group.ports[0], &job, MIDNIGHT + hours * HOUR, code));
         assert_eq!(due, [true, true, false, true, false, true], "{job:?}");
         group.run(0, "jobs nightly --forget").prints(0, "starts a new period");
     }
@@ -91,11 +61,11 @@ fn missed_time_is_overdue() {
     let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     let job = v1::Job { schedule: "@daily".into(), ..<_>::default() };
 
-    assert!(call(group.ports[0], &job, now_ms - 72 * HOUR, 0));
+    assert!(call_job(group.ports[0], &job, now_ms - 72 * HOUR, 0));
     group.run(0, "jobs").prints(0, "overdue: last success 3 days ago");
     group.run(0, "doctor").prints(1, "overdue: no run for");
 
-    assert!(call(group.ports[0], &job, now_ms, 0));
+    assert!(call_job(group.ports[0], &job, now_ms, 0));
     group.ok(0, "doctor");
     let listed = &group.json(0, "jobs")["jobs"][0];
     assert_eq!(listed["overdue_ms"], listed["next_ms"].as_u64().unwrap() + HOUR);
