@@ -71,6 +71,7 @@ fn groups(nodes: usize, history_messages_max: usize) -> impl Iterator<Item = Sce
                 heartbeat: ms(100),
                 repeat,
                 durable: false,
+                snapshots: false,
                 ..group.order.clone().unwrap()
             });
         }
@@ -182,7 +183,23 @@ fn newcomer_gets_large_messages_from_one_source() {
 fn distant_newcomer_skips_the_messages_that_nobody_keeps() {
     for mut scenario in groups(3, 1) {
         scenario.nodes[0].plan.from_install.extend([1, 2, 3].map(|at| (secs(at), Task::Send(10))));
-        crash(&mut scenario, 2, secs(20), secs(10));
-        run(&scenario, |_| ());
+        let newcomer = crash(&mut scenario, 2, secs(20), secs(10));
+
+        let mut missed = Vec::new();
+        let mut delivered = Vec::new();
+        run(&scenario, |step| {
+            let has_restarted = step.node == newcomer && step.time >= Time::ZERO + secs(30);
+            for event in step.events().filter(|_| has_restarted) {
+                match event {
+                    Event::Order(multicast::Event::Missed { from, to }) => missed.push(*from..=*to),
+                    Event::Order(multicast::Event::Delivered(it)) => delivered.push(it.position),
+                    _ => {}
+                }
+            }
+        });
+
+        // Each member keeps only the last of the three messages.
+        assert_eq!(missed, [1..=2], "seed {}", scenario.seed);
+        assert_eq!(delivered.first(), Some(&3), "seed {}", scenario.seed);
     }
 }
