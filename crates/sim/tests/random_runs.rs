@@ -1,20 +1,13 @@
 //! Whole nodes with random faults: one run per seed.
 //!
-//! `roundelay sim sweep` runs more seeds, and `roundelay sim run` prints a single run. The test
-//! `one_seed` also prints runs without a certain rule, and groups that begin with one node:
-//!
-//! ```text
-//! SEED=3 MUTATION=NoMajority PARTS=order cargo test --workspace --test simulator -- one_seed --nocapture
-//! SEED=3 JOINERS=1 cargo test --workspace --test simulator -- one_seed --nocapture
-//! ```
+//! `roundelay sim sweep` runs more seeds, and `roundelay sim run` prints a single run.
 
-use roundelay_core::{Time, mutation::Mutation};
+use roundelay_core::Time;
 use roundelay_sim::{
     Scenario, attempt,
     scenario::{Protocols, Selection},
-    trace,
 };
-use std::{env, time::Duration};
+use std::time::Duration;
 
 #[test]
 fn same_seed_gives_same_report() {
@@ -38,7 +31,9 @@ fn nodes_join_a_group_of_one() {
 
         match attempt(&scenario, &mut |_| ()) {
             Ok(report) => joins += report.counts.joins,
-            Err(failure) => failures.push(format!("seed {seed}: {failure}")),
+            Err(failure) => {
+                failures.push(format!("roundelay sim run --seed {seed} --joiners: {failure}"));
+            }
         }
     }
 
@@ -72,29 +67,4 @@ fn leaver_may_be_removed_as_slow() {
         attempt(&scenario, &mut |_| ()).unwrap().counts.evicted > 0
     };
     assert!((0..20).any(evicts));
-}
-
-/// Prints the run of `SEED`, if that is set.
-#[test]
-fn one_seed() {
-    let Ok(seed) = env::var("SEED") else { return };
-    let seed = seed.parse().expect("SEED is a number");
-    let protocols = env::var("PARTS").map_or(Protocols::ALL, |text| {
-        let has = |part| text.split(',').any(|listed| listed == part);
-        Protocols { lock: has("lock"), order: has("order"), gossip: has("gossip") }
-    });
-
-    let mut scenario = Scenario::of_sweep(seed, Selection { protocols, nodes: None });
-    if env::var_os("JOINERS").is_some() {
-        scenario = scenario.with_joiners();
-    }
-    if let Ok(name) = env::var("MUTATION") {
-        let mutation = Mutation::ALL.iter().find(|listed| format!("{listed:?}") == name);
-        assert!(mutation.is_some(), "MUTATION is one of {:?}", Mutation::ALL);
-        scenario.settings.mutation = mutation.copied();
-    }
-
-    println!("{}", trace::heading(&scenario, &scenario.scenario_parts()));
-    let result = attempt(&scenario, &mut |step| println!("{}", trace::describe(&scenario, step)));
-    println!("{result:?}");
 }

@@ -77,6 +77,25 @@ fn removed_parts_do_not_run() {
 }
 
 #[test]
+fn run_leaves_out_a_rule() {
+    let run = "run --seed 1 --protocol multicast";
+    sim(run).ok();
+
+    let ended = sim(&format!("{run} --without NoMajority")).prints(1, "guarantee: uniformity");
+    assert_contains(&ended.stdout, "without the rule wait-for-majority: ");
+    assert_contains(&ended.stdout, &format!("roundelay sim {run} --without wait-for-majority\n"));
+}
+
+#[test]
+fn group_begins_with_one_node() {
+    let run = "run --seed 11 --protocol lock --nodes 3";
+    let start = "one node starts, the others join";
+
+    assert!(!sim(run).ok().contains(start));
+    assert_contains(&sim(&format!("{run} --joiners")).ok(), start);
+}
+
+#[test]
 fn sweep_is_independent_of_threads() {
     let [one, two] =
         [1, 2].map(|jobs| last(&events(&format!("sweep --seeds 0..50 --jobs {jobs}")), "summary"));
@@ -165,7 +184,8 @@ fn mistakes_are_explained() {
         ("run --seed 1 --protocol chess", "'chess'"),
         ("run --seed 1 --without rain", "--without: this run has no \"rain\"; it has "),
         ("run --seed 1 --only task:p9:1", "--only: this run has no \"task:p9:1\""),
-        ("run --seed 1 --only loss --without loss", "cannot be used with"),
+        ("run --seed 1 --without waiting", "the rules are clock-follows-messages, "),
+        ("run --seed 1 --without NoClocks,NoMajority", "a run can lack only one rule"),
         ("run --seed 1 --storm soon", "not a time"),
         ("sweep", "--seeds"),
         ("sweep --seeds 10", "write it like 0..10000"),

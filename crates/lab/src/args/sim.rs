@@ -165,11 +165,12 @@ Examples:
   roundelay sim run --seed 7
   roundelay sim run --seed 7 --protocol lock --nodes 3
   roundelay sim run --seed 7 --without loss,blackout:2,task:p1 --quiet
+  roundelay sim run --seed 7 --without wait-for-majority --quiet
   roundelay sim run --seed 7 --quiet --html run.html
 
 The output begins with the names of the faults and tasks in the run, for --without and --only. A name \
 without a number selects all of its kind; blackout:2-4 selects three of them. The rest of the run stays \
-as similar as possible.
+as similar as possible. --without also takes one rule of a protocol, as for `roundelay sim story`.
 
 Exit codes: 0 no violation; 1 a guarantee was violated; 2 invalid usage.")]
 pub struct Run {
@@ -180,8 +181,12 @@ pub struct Run {
     #[command(flatten)]
     pub selection: SelectionArgs,
 
-    /// Leave out these faults and tasks
-    #[arg(long, value_name = "NAMES", conflicts_with = "only")]
+    /// Begin the group with one node, and let the others join it
+    #[arg(long)]
+    pub joiners: bool,
+
+    /// Leave out these faults and tasks, or a rule
+    #[arg(long, value_name = "NAMES")]
     pub without: Option<String>,
 
     /// Leave out all other faults and tasks

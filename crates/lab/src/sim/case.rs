@@ -6,6 +6,7 @@ use roundelay_sim::{
     run::Failure,
     scenario::{Protocols, ScenarioPart},
     shrink::Shrunk,
+    story::Rule,
 };
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
@@ -13,6 +14,8 @@ use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 pub(super) struct Case {
     pub(super) seed: u64,
     pub(super) selection: Selection,
+    /// Whether the group begins with one node.
+    pub(super) has_joiners: bool,
     pub(super) whole: Scenario,
     pub(super) removed: BTreeSet<ScenarioPart>,
     /// Ends the faults early, after this time.
@@ -23,7 +26,25 @@ impl Case {
     /// The complete scenario of a seed.
     pub(super) fn new(seed: u64, selection: Selection) -> Self {
         let whole = Scenario::of_sweep(seed, selection);
-        Self { seed, selection, whole, removed: BTreeSet::new(), fault_time: None }
+        Self {
+            seed,
+            selection,
+            has_joiners: false,
+            whole,
+            removed: BTreeSet::new(),
+            fault_time: None,
+        }
+    }
+
+    /// The scenario of a seed whose group begins with one node. It is never a fleet, which plans its own beginning.
+    pub(super) fn with_joiners(seed: u64, selection: Selection) -> Self {
+        let whole = Scenario::with(seed, selection).with_joiners();
+        Self { has_joiners: true, whole, ..Self::new(seed, selection) }
+    }
+
+    /// The rule that the nodes leave out.
+    pub(super) fn missing_rule(&self) -> Option<Rule> {
+        self.whole.settings.mutation.map(Rule::of)
     }
 
     pub(super) fn scenario(&self) -> Scenario {
@@ -53,17 +74,25 @@ impl Case {
         if let Some(nodes) = self.selection.nodes {
             let _ = write!(line, " --nodes {nodes}");
         }
+        if self.has_joiners {
+            line.push_str(" --joiners");
+        }
         if let Some(fault_time) = self.fault_time {
             let _ = write!(line, " --storm {}ms", fault_time.as_secs_f64() * 1000.0);
         }
+
+        let mut without = Vec::from_iter(self.missing_rule().map(|rule| rule.name.to_owned()));
         if !self.removed.is_empty() {
-            let without = self.whole.part_names(&self.removed);
+            let removed = self.whole.part_names(&self.removed);
             let only = self.whole.part_names(&self.remaining());
-            let _ = if only.is_empty() || without.len() <= only.len() {
-                write!(line, " --without {without}")
+            if only.is_empty() || removed.len() <= only.len() {
+                without.push(removed);
             } else {
-                write!(line, " --only {only}")
-            };
+                let _ = write!(line, " --only {only}");
+            }
+        }
+        if !without.is_empty() {
+            let _ = write!(line, " --without {}", without.join(","));
         }
         line
     }

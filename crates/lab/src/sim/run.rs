@@ -6,8 +6,8 @@ use super::{case::Case, counts, excuses, stdout::Stdout};
 use crate::{args::sim::Run, json::Object};
 use page::Recorder;
 use roundelay_program::{Usage, output::grouped};
-use roundelay_sim::{attempt, run::Report, trace};
-use std::{collections::BTreeSet, process::ExitCode};
+use roundelay_sim::{attempt, run::Report, story::Rule, trace};
+use std::process::ExitCode;
 
 /// Explains the lines of a run.
 const LEGEND: &str = "
@@ -56,14 +56,45 @@ pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
 }
 
 fn case(args: &Run) -> Result<Case, Usage> {
-    let case = Case::new(args.seed, args.selection.selection());
-    let find = |flag, names| case.whole.find(names).map_err(|why| Usage(format!("{flag}: {why}")));
-    let removed = match (&args.without, &args.only) {
-        (Some(names), _) => find("--without", names)?,
-        (None, Some(names)) => &case.remaining() - &find("--only", names)?,
-        (None, None) => BTreeSet::new(),
+    let new = if args.joiners { Case::with_joiners } else { Case::new };
+    let mut case = new(args.seed, args.selection.selection());
+    if args.joiners && !case.whole.group {
+        return Err(Usage(format!(
+            "--joiners: the nodes of seed {} form no group; choose another --seed",
+            args.seed
+        )));
+    }
+
+    case.fault_time = args.fault_time;
+    if let Some(names) = &args.only {
+        let kept = case.whole.find(names).map_err(|why| Usage(format!("--only: {why}")))?;
+        case.removed = &case.remaining() - &kept;
+    }
+    for name in args.without.iter().flat_map(|names| names.split(',')) {
+        leave_out(&mut case, name).map_err(|why| Usage(format!("--without: {why}")))?;
+    }
+    Ok(case)
+}
+
+/// Leaves out a rule, or the faults or tasks of this name.
+fn leave_out(case: &mut Case, name: &str) -> Result<(), String> {
+    let Ok(rule) = Rule::find(name) else {
+        let parts = case.whole.find(name).map_err(|why| {
+            let rules: Vec<&str> = Rule::all().map(|rule| rule.name).collect();
+            format!("{why}; the rules are {}", rules.join(", "))
+        })?;
+        case.removed.extend(parts);
+        return Ok(());
     };
-    Ok(Case { removed, fault_time: args.fault_time, ..case })
+
+    if let Some(other) = case.missing_rule() {
+        return Err(format!(
+            "a run can lack only one rule; choose {} or {}",
+            other.name, rule.name
+        ));
+    }
+    case.whole.settings.mutation = Some(rule.mutation);
+    Ok(())
 }
 
 fn print_heading(case: &Case, out: &mut Stdout) {
@@ -108,7 +139,7 @@ fn print(report: &Report, out: &mut Stdout) {
 mod tests {
     use super::*;
     use roundelay_sim::{Selection, scenario::Protocols};
-    use std::time::Duration;
+    use std::{collections::BTreeSet, time::Duration};
 
     /// Parses a printed command.
     fn parsed(line: &str) -> Case {
@@ -131,6 +162,15 @@ mod tests {
                     assert_eq!(text(&again), text(&case), "{}", case.reproduction());
                 }
             }
+        }
+    }
+
+    #[test]
+    fn printed_command_keeps_the_rule_and_the_joiners() {
+        let start = "roundelay sim run --seed 11 --protocol lock --joiners";
+        for rest in ["--without repeat-passes,task:p1", "--only task:p1 --without repeat-passes"] {
+            let line = format!("{start} {rest}");
+            assert_eq!(parsed(&line).reproduction(), line);
         }
     }
 

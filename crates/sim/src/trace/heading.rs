@@ -11,6 +11,7 @@ use crate::{
         Scenario, ScenarioPart, Split,
     },
     sim::CrashPoint,
+    story::Rule,
     words::access_text,
     work::Task,
 };
@@ -93,6 +94,9 @@ fn settings(scenario: &Scenario) -> Vec<String> {
     let (faults, (min, max)) = (Span(scenario.fault_time), scenario.fault_plan.latency);
     let (min, max) = (Span(min), Span(max));
     let mut lines = vec![format!("faults for {faults}, messages take {min} to {max}")];
+    if let Some(rule) = scenario.settings.mutation.map(Rule::of) {
+        lines.push(format!("without the rule {}: {}", rule.name, rule.statement));
+    }
     if let Some(plan) = &scenario.fleet {
         lines.extend(fleet::settings(scenario, plan));
     } else if scenario.group {
