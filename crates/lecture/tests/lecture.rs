@@ -5,7 +5,7 @@
 use roundelay_lecture::{lesson::Lesson, page};
 use roundelay_sim::story::{
     KNOWN, Rule, Script, draw,
-    film::{Ending, Film, Flight},
+    film::{Ending, Film, Flight, State},
 };
 use std::{env, fmt::Write as _, fs, path::Path};
 
@@ -214,6 +214,56 @@ fn harm_outlasts_the_actions_of_a_reader() {
 
     // This member misses the rumor with all rules, too.
     assert_eq!(harm("missed-rumor", "ask-for-missing", "at 3s split p4 | p3 for 60s"), None);
+}
+
+#[test]
+fn action_goes_in_before_any_event() {
+    for lesson in Lesson::all() {
+        let rule = lesson.rule.map(|rule| rule.name);
+        let original = film_of(lesson.name, rule, &[]);
+
+        for (opening, action) in original.openings.iter().zip(ACTIONS.into_iter().cycle()) {
+            let line = format!("at {} {action}", opening.place);
+            let film = film_of(lesson.name, rule, &[&line]);
+            let context = format!("{}: {line}", lesson.name);
+
+            let span = film.actions[0].expect(&context);
+            assert!((span.before - opening.at).abs() < 1.0, "{context}: {span:?}");
+            assert_eq!(changes(&film, span.before), changes(&original, opening.at), "{context}");
+        }
+    }
+}
+
+const ACTIONS: [&str; 5] =
+    ["p1 crashes", "p2 pauses 5s", "split p3 | p1 p2 for 5s", "p2 crashes", "p3 crashes"];
+
+/// Returns the changes of the members before a time.
+fn changes(film: &Film, end: f64) -> Vec<(usize, &State)> {
+    let frames = film.frames.iter().take_while(|frame| frame.at < end);
+    frames.map(|frame| (frame.member, &frame.state)).collect()
+}
+
+#[test]
+fn action_after_a_violation_can_prevent_the_harm() {
+    // p1 has delivered “sell” without a majority, and now nobody is left to deliver something else.
+    let rule = Some("wait-for-majority");
+    let film = film_of("lost-message", rule, &["at 1180ms p2 crashes", "at 1180ms p3 crashes"]);
+
+    assert!(film.actions.iter().all(Option::is_some), "the film ends at {}", film.end);
+    assert_eq!(film.harm, None);
+}
+
+#[test]
+fn script_skips_the_lines_that_an_action_makes_impossible() {
+    let film = |lines: &str| {
+        let script = "# Back early.\nnodes a b\nat 1s b crashes\nat 3s b restarts\nuntil 4s";
+        Film::of(&Script::parse(&format!("{script}\n{lines}"))?, Ending::AtHarm)
+    };
+
+    let early = film("do at 2s b restarts").unwrap();
+    assert_eq!(sentences(&early), ["b is killed.", "b restarts."]);
+    assert!(film("at 2s b restarts").unwrap_err().contains("only after it has crashed"));
+    assert!(film("do at 2s+x b restarts").unwrap_err().contains("write it like 500ms+2"));
 }
 
 #[test]

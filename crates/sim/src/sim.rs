@@ -123,6 +123,8 @@ pub(crate) struct Simulator<P: Protocol> {
     hash: TraceHasher,
     /// The faults of the nodes. The network counts its own.
     tally: Tally,
+    /// Whether new events go before those that are already due.
+    is_urgent: bool,
     /// This buffer and the next are reused from step to step.
     effects: Vec<EffectOf<P>>,
     delays: Vec<Duration>,
@@ -193,6 +195,7 @@ impl<P: Protocol> Simulator<P> {
             steps: 0,
             hash: TraceHasher::default(),
             tally: Tally::default(),
+            is_urgent: false,
             effects: Vec::new(),
             delays: Vec::new(),
         }
@@ -310,6 +313,18 @@ impl<P: Protocol> Simulator<P> {
         self.schedule(time + span, node, Event::Wake);
     }
 
+    /// Lets the event that `schedule` adds for the current time go before those that are already due.
+    pub(crate) fn urgently(&mut self, schedule: impl FnOnce(&mut Self)) {
+        self.is_urgent = true;
+        schedule(self);
+        self.is_urgent = false;
+    }
+
+    /// Advances the time without a step. No event may be due before `time`.
+    pub(crate) fn advance_to(&mut self, time: Time) {
+        self.now = self.now.max(time);
+    }
+
     /// Processes the next input of a running node that is due by `limit`. Returns `None` if there
     /// is none, and advances the time to `limit`.
     pub(crate) fn step_until(&mut self, limit: Time) -> Option<Step<'_, P>> {
@@ -373,7 +388,14 @@ impl<P: Protocol> Simulator<P> {
 
     fn schedule(&mut self, time: Time, node: usize, kind: Event<P>) {
         let generation = self.nodes[node].generation;
-        self.queue.push(time.max(self.now), Scheduled { node, generation, kind: Box::new(kind) });
+        let event = Scheduled { node, generation, kind: Box::new(kind) };
+
+        if self.is_urgent && time <= self.now {
+            // The queue numbers all other events from 1.
+            self.queue.insert(self.now, 0, event);
+        } else {
+            self.queue.push(time.max(self.now), event);
+        }
     }
 
     /// Turns a due event into an input, unless it is obsolete, or its node is suspended.

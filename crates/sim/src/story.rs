@@ -7,6 +7,7 @@
 mod draw;
 pub mod film;
 mod known;
+mod place;
 mod play;
 mod rule;
 mod script;

@@ -4,8 +4,9 @@
 //! holds the lock. So a film continues after a violation, until the harm can be seen.
 //!
 //! Times are in milliseconds. Events of the same virtual time are a tiny fraction apart, so that a picture can show
-//! the state between them. Members are given by their index in [`Film::members`].
+//! the state between them, and the reader can act there. Members are given by their index in [`Film::members`].
 
+mod actions;
 mod captions;
 mod faults;
 mod flights;
@@ -18,6 +19,7 @@ use super::{
     play::{LEASE, observe},
     script::{Action, Command, NetworkFault},
 };
+pub use actions::{Opening, Span};
 use folding::Subject;
 use recorder::Recorder;
 use roundelay_core::{
@@ -66,6 +68,10 @@ pub struct Film {
     pub deliveries: Vec<Delivery>,
     /// One sentence for each event.
     pub captions: Vec<Caption>,
+    /// The place before each visible event.
+    pub openings: Vec<Opening>,
+    /// When each action of the reader happens, in the order of their lines. The film may end before an action.
+    pub actions: Vec<Option<Span>>,
     /// The harm that ends the film.
     pub harm: Option<Harm>,
     /// The same run as text.
@@ -98,6 +104,8 @@ pub struct State {
     pub has_token: bool,
     /// The locks that its programs rely on. The program of a killed member does so until the lease ends.
     pub holds: Vec<String>,
+    /// Whether only the programs of an ended process hold these locks, so that it cannot release them.
+    pub is_orphaned: bool,
     /// Whether its program waits for a lock.
     pub waits: bool,
     /// The end of its lease, unless it needs none.
@@ -110,6 +118,13 @@ pub struct State {
     pub queue: Vec<Message>,
     /// What the first of them waits for.
     pub queue_waits_for: Option<String>,
+}
+
+impl State {
+    /// Returns the state of a process before its first step: in no group, and without a lease.
+    fn starting(started: f64) -> Self {
+        Self { started, is_outside: true, lease_until: Some(0.0), ..Self::default() }
+    }
 }
 
 /// The state of a process.
@@ -304,10 +319,12 @@ impl Film {
 
         let mut recorder = Recorder::new(script, Self::empty(script), ending);
         let played = observe(script, &mut |seen| recorder.record(seen))?;
+        // Ending at that violation would take back events that the reader has seen, and the action with them.
+        let failure = played.failure.filter(|_| !recorder.has_recovered_with_later_action());
         let mut film = recorder.finish()?;
         film.transcript = played.transcript;
 
-        match played.failure {
+        match failure {
             _ if film.harm.is_some() => {}
             // The run has recovered from the violation, or has panicked after it.
             Some(_) if ending == Ending::AtHarm => return Self::of(script, Ending::AtViolation),
@@ -352,6 +369,8 @@ impl Film {
             rumors: Vec::new(),
             deliveries: Vec::new(),
             captions: Vec::new(),
+            openings: Vec::new(),
+            actions: vec![None; script.actions().count()],
             harm: None,
             transcript: String::new(),
         }

@@ -2,6 +2,7 @@
 
 use super::{
     Moment, Played,
+    place::Place,
     script::{Action, Command, Script, Timed},
     transcript::{Transcript, TranscriptWriter, clock, status},
     wire::{Parcel, Wire},
@@ -28,7 +29,10 @@ use roundelay_core::{
     time::Time,
     tokenring,
 };
-use std::{collections::BTreeMap, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    rc::Rc,
+};
 
 /// The number of grants in one turn.
 const TURN: usize = 1;
@@ -46,7 +50,7 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played
         match seen {
             Observation::Step { step, .. } => watch(Moment::Step(step)),
             Observation::End { time, node } => watch(Moment::End { time, node }),
-            Observation::Line(_) => {}
+            Observation::Line { .. } | Observation::Done => {}
         }
 
         let is_violated = matches!(seen, Observation::Step { violation: Some(_), .. });
@@ -59,17 +63,25 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played
 pub(super) enum Observation<'a> {
     Step {
         step: &'a Step<'a, Stack>,
+        /// The place before the step.
+        place: Place,
         /// The messages that the step has sent.
         parcels: &'a [Parcel],
         /// The first violation of the run, if it happened in this step.
         violation: Option<&'a Violation>,
     },
     /// A line of the script is about to take effect.
-    Line(&'a Timed),
+    Line {
+        line: &'a Timed,
+        /// The place before the line.
+        place: Place,
+    },
     End {
         time: Time,
         node: NodeId,
     },
+    /// The run has reached the end of its script.
+    Done,
 }
 
 /// An observer of a run. It can end the run after a step.
@@ -105,6 +117,12 @@ struct Play<'a> {
     invariants: Invariants,
     instances: BTreeMap<NodeId, Instance>,
     wire: Rc<RefCell<Wire>>,
+    /// The place after the last event.
+    place: Place,
+    /// The remaining lines that have an exact place.
+    interruptions: VecDeque<(Place, &'a Timed)>,
+    /// The nodes that the reader has killed or restarted.
+    taken_over: BTreeSet<NodeId>,
     /// The last ticket of each node for each lock.
     tickets: BTreeMap<(NodeId, tokenring::LockName), u64>,
     last_ticket: u64,
@@ -135,6 +153,8 @@ impl<'a> Play<'a> {
         let mut sim = Simulator::<Stack>::new(Dice::new(1), settings);
         let wire = Wire::attach(script, &mut sim.network);
 
+        let interruptions = script.timeline.iter().filter_map(|line| Some((line.place?, line)));
+
         let mut play = Self {
             script,
             watch,
@@ -142,6 +162,9 @@ impl<'a> Play<'a> {
             invariants: Invariants::new(ring, TURN),
             instances: BTreeMap::new(),
             wire,
+            place: Place::start_of(Time::ZERO),
+            interruptions: interruptions.collect(),
+            taken_over: BTreeSet::new(),
             tickets: BTreeMap::new(),
             last_ticket: 0,
             keeps: BTreeMap::new(),
@@ -172,24 +195,61 @@ impl<'a> Play<'a> {
     }
 
     fn play(mut self) -> Result<(), Stop> {
-        for line in &self.script.timeline {
+        for line in self.script.timeline.iter().filter(|line| line.place.is_none()) {
             self.run(line.at)?;
             self.perform(line)?;
         }
-        self.run(self.script.until)
+        self.run(self.script.until)?;
+
+        let _ = (self.watch)(Observation::Done);
+        Ok(())
     }
 
-    /// Processes all steps up to `limit`.
+    /// Processes all steps up to `limit`, and the lines that interrupt them.
     fn run(&mut self, limit: Time) -> Result<(), Stop> {
-        loop {
+        while let Some(&(place, line)) = self.interruptions.front()
+            && self.reach(place, limit)?
+        {
+            self.interruptions.pop_front();
+            self.perform(line)?;
+        }
+        self.run_steps(limit, None)
+    }
+
+    /// Processes the steps before a place, but none after `limit`. Returns whether it has got there.
+    fn reach(&mut self, place: Place, limit: Time) -> Result<bool, Stop> {
+        if place.millisecond > limit {
+            return Ok(false);
+        }
+
+        let start = Place::start_of(place.millisecond);
+        if self.place < start {
+            self.run_steps(just_before(start.millisecond), None)?;
+            self.sim.advance_to(start.millisecond);
+            self.place = start;
+        }
+
+        // The millisecond may have fewer events than the place counts, for example without a rule.
+        let last = just_before(place.end());
+        self.run_steps(limit.min(last), Some(place))?;
+        Ok(self.place >= place || limit >= last)
+    }
+
+    /// Processes the steps up to `limit`, or until the run is at `goal`.
+    fn run_steps(&mut self, limit: Time, goal: Option<Place>) -> Result<(), Stop> {
+        while goal.is_none_or(|goal| self.place < goal) {
             let next = self.leaving.iter().min_by_key(|(_, at)| **at);
             let next = next.map(|(node, at)| (*node, *at)).filter(|(_, at)| *at <= limit);
-            while self.step(next.map_or(limit, |(_, at)| at))? {}
-            let Some((node, _)) = next else { return Ok(()) };
+            if self.step(next.map_or(limit, |(_, at)| at))? {
+                continue;
+            }
+
+            let Some((node, _)) = next else { break };
             self.leaving.remove(&node);
             self.sim.stop(node);
             self.report_end(node);
         }
+        Ok(())
     }
 
     fn step(&mut self, limit: Time) -> Result<bool, Stop> {
@@ -201,8 +261,12 @@ impl<'a> Play<'a> {
             None => self.invariants.check(self.instances[&node], &step).err(),
             Some(_) => None,
         };
-        let seen =
-            Observation::Step { step: &step, parcels: &parcels, violation: violation.as_ref() };
+        let seen = Observation::Step {
+            step: &step,
+            place: self.place.pass(step.time),
+            parcels: &parcels,
+            violation: violation.as_ref(),
+        };
         let next = (self.watch)(seen);
 
         if let Input::Message { from, message } = &step.input {
@@ -237,19 +301,28 @@ impl<'a> Play<'a> {
     }
 
     fn perform(&mut self, line: &Timed) -> Result<(), Stop> {
+        if self.is_obsolete(&line.action) {
+            return Ok(());
+        }
+
         let now = self.sim.now();
         if now >= self.script.from {
             self.announce(line);
         }
-        let _ = (self.watch)(Observation::Line(line));
+
+        // A command counts as an event when its node takes the step.
+        let is_command = matches!(line.action, Action::Command(..));
+        let place =
+            if is_command { self.place.max(Place::start_of(now)) } else { self.place.pass(now) };
+        let _ = (self.watch)(Observation::Line { line, place });
 
         match &line.action {
             Action::Command(node, Command::Status) => self.write_status(*node)?,
             Action::Command(node, command) => {
                 let command = self.command(*node, command)?;
-                self.sim.command(*node, command);
+                self.schedule(line, |sim| sim.command(*node, command));
             }
-            Action::Pause(node, span) => self.sim.pause_at(now, *node, *span),
+            Action::Pause(node, span) => self.schedule(line, |sim| sim.pause_at(now, *node, *span)),
             Action::Crash(node) => {
                 self.sim.crash(*node);
                 self.report_end(*node);
@@ -258,10 +331,32 @@ impl<'a> Play<'a> {
             Action::Restart { node, .. } if self.sim.runs(*node) => {
                 return Err(Stop::Impossible("a node can restart only after it has crashed"));
             }
-            Action::Restart { node, keeps_disk } => self.restart(*node, *keeps_disk),
+            Action::Restart { node, keeps_disk } => self.restart(line, *node, *keeps_disk),
             Action::Fault(..) | Action::Drop(_) => {}
         }
+
+        if let Action::Crash(node) | Action::Restart { node, .. } = line.action
+            && line.by_reader.is_some()
+        {
+            self.taken_over.insert(node);
+        }
         Ok(())
+    }
+
+    /// Whether the reader has made a line impossible, by killing or restarting its node.
+    fn is_obsolete(&self, action: &Action) -> bool {
+        match action {
+            Action::Restart { node, .. } => self.taken_over.contains(node) && self.sim.runs(*node),
+            Action::Command(node, Command::Status) => {
+                self.taken_over.contains(node) && !self.sim.runs(*node)
+            }
+            _ => false,
+        }
+    }
+
+    /// Schedules the event of a line. A line with an exact place goes before the rest of its millisecond.
+    fn schedule(&mut self, line: &Timed, schedule: impl FnOnce(&mut Simulator<Stack>)) {
+        if line.place.is_some() { self.sim.urgently(schedule) } else { schedule(&mut self.sim) }
     }
 
     fn announce(&mut self, line: &Timed) {
@@ -315,11 +410,11 @@ impl<'a> Play<'a> {
         Ok(())
     }
 
-    fn restart(&mut self, node: NodeId, keeps_disk: bool) {
+    fn restart(&mut self, line: &Timed, node: NodeId, keeps_disk: bool) {
         let instance = InstanceId(self.instances[&node].id.0 + 100);
         let config = config(self.script, self.script.position(node), instance);
         self.instances.insert(node, Instance::with(&config));
-        self.sim.restart(node, Stack::new(config), keeps_disk);
+        self.schedule(line, |sim| sim.restart(node, Stack::new(config), keeps_disk));
 
         // New links open only after the others have noticed the end of the old ones.
         let at = self.gone.remove(&node).unwrap_or(Time::ZERO);
@@ -339,6 +434,10 @@ impl<'a> Play<'a> {
             self.sim.input_at(at, peer, Input::LinkDown(node));
         }
     }
+}
+
+fn just_before(time: Time) -> Time {
+    Time::from_nanos(time.as_nanos().saturating_sub(1))
 }
 
 fn config(script: &Script, index: usize, life: InstanceId) -> stack::Config {

@@ -25,10 +25,13 @@
 //! at 1s slow p1 -> p2 by 20ms for 300ms    delay messages
 //! at 1s double p1 -> p2 20ms later for 1ms deliver messages twice
 //! at 1s split p1 p2 | p3 for 2s            disconnect groups of nodes from each other
+//! at 1s+2 p3 crashes                       act after the first two events of that millisecond, not after all
+//! do at 1s p3 crashes                      an action of the lecture's reader: the run goes on for 10s after it,
+//!                                          and skips the lines that it has made impossible
 //! until 3s                                 end of the run
 //! ```
 
-use super::rule::Rule;
+use super::{place::Place, rule::Rule};
 use crate::words::NodeNames as _;
 use roundelay_core::{
     gossip::Strategy,
@@ -79,8 +82,20 @@ pub struct Script {
 #[derive(Clone, Debug)]
 pub(super) struct Timed {
     pub(super) at: Time,
+    /// The exact place, if the line interrupts the events of its millisecond.
+    pub(super) place: Option<Place>,
+    /// The index among the actions of the reader, if the line is one.
+    pub(super) by_reader: Option<usize>,
     pub(super) text: String,
     pub(super) action: Action,
+}
+
+impl Timed {
+    /// Returns the time from which a fault of the network affects messages. Some messages of an interrupted
+    /// millisecond have already arrived, so the fault spares all of them.
+    pub(super) fn onset(&self) -> Time {
+        self.place.map_or(self.at, Place::end)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -92,16 +107,6 @@ pub(super) enum Action {
     Restart { node: NodeId, keeps_disk: bool },
     Fault(NetworkFault, Duration),
     Drop(MessageName),
-}
-
-impl Action {
-    /// Whether this is only possible while the node runs, or only while it does not.
-    fn relies_on_state_of(&self, subject: NodeId) -> bool {
-        match self {
-            Self::Restart { node, .. } | Self::Command(node, Command::Status) => *node == subject,
-            _ => false,
-        }
-    }
 }
 
 #[derive(Clone, Debug)]
@@ -194,26 +199,33 @@ impl Script {
         self.mutation.map(Rule::of)
     }
 
-    /// Adds a line like `at 2s p1 crashes`, and makes the story long enough to show its effect.
-    ///
-    /// A line that kills or restarts a node replaces the later lines that rely on its state.
+    /// Adds an action of the reader, such as `at 2s p1 crashes`, like a line that begins with `do`.
     pub fn with_action(mut self, line: &str) -> Result<Self, String> {
-        let locate = |reason| format!("{line}: {reason}");
         let words: Vec<&str> = line.split_whitespace().collect();
-        let ["at", at, words @ ..] = &words[..] else {
-            return Err(locate("an action begins with its time, like: at 2s p1 crashes".into()));
+        self.add_action(&words).map_err(|reason| format!("{line}: {reason}"))?;
+        Ok(self.arranged())
+    }
+
+    /// Returns the actions of the reader.
+    pub(super) fn actions(&self) -> impl Iterator<Item = &Timed> {
+        self.timeline.iter().filter(|line| line.by_reader.is_some())
+    }
+
+    fn add_action(&mut self, words: &[&str]) -> Result<(), String> {
+        let ["at", at, words @ ..] = words else {
+            return Err("an action begins with its time, like: at 2s p1 crashes".into());
         };
-        let added = self.timed(at, words).map_err(locate)?;
 
-        if let Action::Crash(node) | Action::Restart { node, .. } = added.action {
-            self.timeline
-                .retain(|line| line.at <= added.at || !line.action.relies_on_state_of(node));
-        }
+        let by_reader = Some(self.actions().count());
+        self.timeline.push(Timed { by_reader, ..self.timed(at, words)? });
+        Ok(())
+    }
 
-        self.until = self.until.max(added.at + AFTERMATH);
-        self.timeline.push(added);
-        self.timeline.sort_by_key(|line| line.at);
-        Ok(self)
+    /// Sorts the lines, and makes the story long enough to show the effect of each action.
+    fn arranged(mut self) -> Self {
+        self.timeline.sort_by_key(|line| (line.at, line.place));
+        self.until = self.actions().map(|line| line.at + AFTERMATH).fold(self.until, Time::max);
+        self
     }
 
     /// Returns the position of a node in the list.
@@ -265,8 +277,7 @@ impl Script {
         if script.until <= script.from {
             return Err(NO_END.into());
         }
-        script.timeline.sort_by_key(|line| line.at);
-        Ok(script)
+        Ok(script.arranged())
     }
 
     fn line(&mut self, words: &[&str]) -> Result<(), String> {
@@ -313,19 +324,21 @@ impl Script {
             ["from", at] => self.from = time(at)?,
             ["until", at] => self.until = time(at)?,
             ["at", at, words @ ..] => self.timeline.push(self.timed(at, words)?),
+            ["do", words @ ..] => self.add_action(words)?,
             _ => return Err("unknown instruction".into()),
         }
         Ok(())
     }
 
     fn timed(&self, at: &str, words: &[&str]) -> Result<Timed, String> {
-        let at = time(at)?;
+        let (at, place) = time_and_place(at)?;
         let action = self.action(words)?;
-        if matches!(&action, Action::Drop(name) if at <= name.sent) {
+
+        let line = Timed { at, place, by_reader: None, text: words.join(" "), action };
+        if matches!(&line.action, Action::Drop(name) if line.onset() <= name.sent) {
             return Err(EARLY_DROP.into());
         }
-
-        Ok(Timed { at, text: words.join(" "), action })
+        Ok(line)
     }
 
     fn action(&self, words: &[&str]) -> Result<Action, String> {
@@ -431,6 +444,17 @@ fn current_kind(kind: &str) -> String {
         current => current,
     }
     .into()
+}
+
+/// Parses `1090ms`, or `1090ms+2`.
+fn time_and_place(text: &str) -> Result<(Time, Option<Place>), String> {
+    let Some((at, events)) = text.split_once('+') else { return Ok((time(text)?, None)) };
+
+    let millisecond = time(at)?;
+    let events = events
+        .parse()
+        .map_err(|_| format!("{text} has no number of events; write it like 500ms+2"))?;
+    Ok((millisecond, Some(Place { millisecond, events })))
 }
 
 fn time(text: &str) -> Result<Time, String> {

@@ -1,6 +1,9 @@
 //! The network of a story. A script lists all faults in advance, so the fate of a message is known when it is sent.
 
-use super::script::{Action, MessageName, NetworkFault, Script};
+use super::{
+    place::Place,
+    script::{Action, MessageName, NetworkFault, Script},
+};
 use crate::{
     Fault,
     network::{Jam, Network, Packet, Path, Rule, Slowness, Verdict},
@@ -27,8 +30,8 @@ pub(super) enum Fate {
         since: Time,
         until: Time,
     },
-    /// A line of the script drops it at this time.
-    Dropped(Time),
+    /// A line of the script drops it.
+    Dropped,
 }
 
 /// Decides which messages are lost, and keeps a record of all.
@@ -48,7 +51,7 @@ impl Wire {
         network.latency = (script.latency, script.latency);
         for line in &script.timeline {
             if let Action::Fault(fault, span) = &line.action {
-                add_delays(network, fault, line.at, line.at + *span);
+                add_delays(network, fault, line.onset(), line.at + *span);
             }
         }
 
@@ -80,7 +83,7 @@ impl Wire {
         let due = packet.sent + delay.max(Duration::from_nanos(1));
         let fate = self.fate(&name, packet.sent, due);
 
-        if matches!(fate, Fate::Dropped(_)) {
+        if fate == Fate::Dropped {
             self.dropped.push(name.clone());
         }
         self.parcels.push(Parcel { name, message: packet.message.clone(), due, fate });
@@ -88,7 +91,7 @@ impl Wire {
     }
 
     fn next_name(&mut self, packet: &Packet<'_, Message>) -> MessageName {
-        let sent = Time::ZERO + Duration::from_millis(packet.sent.as_nanos() / 1_000_000);
+        let sent = Place::start_of(packet.sent).millisecond;
         if mem::replace(&mut self.millisecond, sent) != sent {
             self.counts.clear();
         }
@@ -107,10 +110,10 @@ impl Wire {
             Action::Drop(dropped)
                 if dropped == name && line.at <= self.last_chance(name.to, due) =>
             {
-                Some(Fate::Dropped(line.at))
+                Some(Fate::Dropped)
             }
             Action::Fault(fault, span) if fault.blocks(name.from, name.to) => {
-                let since = line.at.max(sent);
+                let since = line.onset().max(sent);
                 let until = line.at + *span;
                 (since < due.min(until)).then_some(Fate::Blocked { since, until })
             }

@@ -79,21 +79,9 @@ impl Narrator<'_> {
         };
 
         let caption = |(Transfer { flight, .. }, to): (&Transfer, String)| {
-            let loss = flight.loss?;
-            let from = &self.film.members[flight.from];
-            let what = match flight.kind {
-                Kind::Token => "The token".into(),
-                Kind::Control => format!("The {} message of {from}", flight.label),
-                Kind::Data | Kind::Rumor => content(flight),
-            };
-
-            let (subject, verb) = if loss.is_dropped {
-                (Subject::Fault, "dropped")
-            } else {
-                (Subject::Event, "lost")
-            };
-            let text = format!("{what} is {verb} on the way to {to}.");
-            Some(Caption { at: loss.at, topic: flight.topic, text, since: None, subject })
+            let at = flight.loss?.at;
+            let text = loss(self.film, flight, "lost", &to);
+            Some(Caption { at, topic: flight.topic, text, since: None, subject: Subject::Event })
         };
         self.broadcasts(is_news, |a, b| a.loss == b.loss).into_iter().filter_map(caption).collect()
     }
@@ -212,7 +200,11 @@ impl Narrator<'_> {
                 && before.lease_until.is_some()
                 && after.lease_until.is_none()
             {
-                "needs no lease any more, because the first of two members counts as a majority"
+                if self.step.machine.view().is_some_and(|view| view.members.len() == 1) {
+                    "needs no lease any more, because it is the only member"
+                } else {
+                    "needs no lease any more, because the first of two members counts as a majority"
+                }
             } else {
                 return None;
             };
@@ -271,6 +263,16 @@ impl Narrator<'_> {
             _ => return None,
         })
     }
+}
+
+/// Says that a message is "lost" or "dropped" on its way to the members named in `to`.
+pub(super) fn loss(film: &Film, flight: &Flight, verb: &str, to: &str) -> String {
+    let what = match flight.kind {
+        Kind::Token => "The token".into(),
+        Kind::Control => format!("The {} message of {}", flight.label, film.members[flight.from]),
+        Kind::Data | Kind::Rumor => content(flight),
+    };
+    format!("{what} is {verb} on the way to {to}.")
 }
 
 fn lock_event(event: &tokenring::Event) -> Option<String> {

@@ -39,7 +39,7 @@ fn blocked_paths(script: &Script, fault: &NetworkFault) -> Vec<(NodeId, NodeId)>
     paths.filter(|(from, to)| from != to && fault.blocks(*from, *to)).collect()
 }
 
-/// Describes a line of the script. A command or a drop is described with the step that it concerns.
+/// Describes a line of the script. A command is described with its step, and a drop with its message.
 pub(super) fn caption(script: &Script, film: &Film, action: &Action) -> Option<String> {
     let name = |node: &NodeId| &film.members[script.position(*node)];
 

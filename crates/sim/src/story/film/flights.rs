@@ -5,6 +5,7 @@ use crate::{
     Step,
     story::{
         Script, Topic,
+        script::MessageName,
         wire::{Fate, Parcel},
     },
     words::{Wording, kind, protocol},
@@ -28,6 +29,8 @@ pub(super) struct Flights<'a> {
     all: Vec<Flight>,
     /// The messages that have not arrived yet, each with its index in `all`.
     open: Vec<(usize, Message)>,
+    /// The messages that a later line drops, each with its index in `all`.
+    to_drop: Vec<(usize, MessageName)>,
     sent: BTreeSet<Identity>,
     arrived: BTreeSet<Identity>,
 }
@@ -64,6 +67,7 @@ impl<'a> Flights<'a> {
             latency: millis(Time::ZERO + script.latency).max(0.1),
             all: Vec::new(),
             open: Vec::new(),
+            to_drop: Vec::new(),
             sent: BTreeSet::new(),
             arrived: BTreeSet::new(),
         }
@@ -97,15 +101,22 @@ impl<'a> Flights<'a> {
                     let at = halfway.min(millis(until)).max(millis(since) + WALL_LEAD);
                     self.lose(&mut flight, Loss { since: millis(since), at, is_dropped: false });
                 }
-                Fate::Dropped(at) => {
-                    let at = millis(at);
-                    self.lose(&mut flight, Loss { since: at, at, is_dropped: true });
-                }
-                Fate::Arrives => {}
+                Fate::Dropped => self.to_drop.push((self.all.len(), parcel.name.clone())),
+                Fate::Arrives => self.open.push((self.all.len(), parcel.message.clone())),
             }
             traffic.sent.push(self.start(flight, &parcel.message));
         }
         traffic
+    }
+
+    /// Ends the flight that a line drops, and returns it if it is visible.
+    pub(super) fn drop_message(&mut self, name: &MessageName, now: f64) -> Option<Flight> {
+        let (index, _) = self.to_drop.extract_if(.., |(_, other)| other == name).next()?;
+
+        let mut flight = self.all[index].clone();
+        self.lose(&mut flight, Loss { since: now, at: now, is_dropped: true });
+        self.all[index] = flight.clone();
+        Some(flight)
     }
 
     pub(super) fn count(&self) -> usize {
@@ -168,10 +179,6 @@ impl<'a> Flights<'a> {
 
     fn start(&mut self, flight: Flight, message: &Message) -> Transfer {
         let is_repeated = identity(&flight, message).is_some_and(|it| !self.sent.insert(it));
-
-        if !flight.is_lost {
-            self.open.push((self.all.len(), message.clone()));
-        }
         self.all.push(flight.clone());
         Transfer { flight, is_repeated }
     }

@@ -22,10 +22,17 @@ const PATIENCE: f64 = 3000.0;
 #[derive(Default)]
 pub(super) struct History {
     grants: Vec<Grant>,
-    /// The first delivery at each position, and its member.
-    order: BTreeMap<u64, (usize, Delivery)>,
+    /// The first delivery at each position.
+    order: BTreeMap<u64, First>,
     /// The rumors that each member has heard.
     heard: BTreeSet<(usize, Origin, u64)>,
+}
+
+struct First {
+    member: usize,
+    delivery: Delivery,
+    /// Whether the member has restarted since.
+    is_forgotten: bool,
 }
 
 struct Grant {
@@ -66,6 +73,20 @@ impl History {
     pub(super) fn locks_of(&self, member: usize) -> Vec<String> {
         let own = self.grants.iter().filter(|grant| grant.member == member);
         own.map(|grant| grant.lock.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Returns the end of the old lease, if only the programs of an ended process hold locks on a member.
+    pub(super) fn lease_of_orphans(&self, member: usize) -> Option<f64> {
+        let own = || self.grants.iter().filter(|grant| grant.member == member);
+        let end = own().filter_map(|grant| grant.expires).reduce(f64::max);
+        end.filter(|_| own().all(|grant| grant.is_orphaned))
+    }
+
+    /// Notes the restart of a member, whose new process begins with an empty history.
+    pub(super) fn forget_deliveries(&mut self, member: usize) {
+        for first in self.order.values_mut().filter(|first| first.member == member) {
+            first.is_forgotten = true;
+        }
     }
 
     /// Lets the grants of a member's process end by themselves at this time, or no longer.
@@ -136,8 +157,9 @@ impl History {
         script: &Script,
     ) -> Option<Harm> {
         let position = delivery.position;
-        let (other, first) =
-            self.order.entry(position).or_insert_with(|| (member, delivery.clone()));
+        let new = || First { member, delivery: delivery.clone(), is_forgotten: false };
+        let First { member: other, delivery: first, is_forgotten } =
+            &*self.order.entry(position).or_insert_with(new);
         if (first.sender, &first.payload) == (delivery.sender, &delivery.payload) {
             return None;
         }
@@ -148,11 +170,14 @@ impl History {
             if first.payload == delivery.payload { format!("{text} from {sender}") } else { text }
         };
         let (there, here) = (&film.members[*other], &film.members[member]);
-        let text = format!(
-            "In position {position}, {there} has {}, but {here} has {}.",
-            describe(first),
-            describe(delivery)
-        );
+        let earlier = if *is_forgotten {
+            format!("{there} had {} before its restart", describe(first))
+        } else {
+            format!("{there} has {}", describe(first))
+        };
+        let subject = if *other == member { "now" } else { here };
+        let text =
+            format!("In position {position}, {earlier}, but {subject} has {}.", describe(delivery));
         Some(Harm {
             topic: Topic::Order,
             text,

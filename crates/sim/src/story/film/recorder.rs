@@ -1,8 +1,8 @@
 //! Records a run: the state of each member after each step, and the events that no step reports.
 
 use super::{
-    Caption, Delivery, Ending, Film, Frame, Harm, Message, Process, Rumor, State,
-    captions::Narrator,
+    Caption, Delivery, Ending, Film, Frame, Harm, Message, Opening, Process, Rumor, Span, State,
+    captions::{self, Narrator},
     faults,
     flights::{Flights, Traffic},
     folding::Subject,
@@ -14,6 +14,7 @@ use crate::{
     invariant::Violation,
     story::{
         Script, Topic,
+        place::Place,
         play::Observation,
         script::{Action, Timed},
         wire::Parcel,
@@ -25,6 +26,7 @@ use roundelay_core::{
     id::NodeId,
     multicast::{self, HeadWait},
     mutation::Mutation,
+    protocol::Input,
     stack::{self, Stack},
     time::Time,
 };
@@ -55,7 +57,10 @@ pub(super) struct Recorder<'a> {
     rumors: BTreeMap<(Origin, u64), usize>,
     flights: Flights<'a>,
     history: History,
-    is_violated: bool,
+    /// The command of the reader that waits for its step: the member, and the index of the action.
+    command: Option<(usize, usize)>,
+    violated_at: Option<f64>,
+    is_done: bool,
 }
 
 enum Planned {
@@ -73,7 +78,7 @@ impl<'a> Recorder<'a> {
         film.frames.extend((0..count).map(|member| Frame {
             at: 0.0,
             member,
-            state: State::default(),
+            state: State::starting(0.0),
         }));
 
         Self {
@@ -82,28 +87,37 @@ impl<'a> Recorder<'a> {
             ending,
             now: 0.0,
             steps: 0,
-            states: vec![State::default(); count],
+            states: vec![State::starting(0.0); count],
             pauses: vec![0.0; count],
             leases: vec![0.0; count],
             planned: Vec::new(),
             rumors: BTreeMap::new(),
             flights: Flights::new(script),
             history: History::default(),
-            is_violated: false,
+            command: None,
+            violated_at: None,
+            is_done: false,
         }
     }
 
     pub(super) fn record(&mut self, seen: Observation<'_>) -> ControlFlow<()> {
         match seen {
-            Observation::Step { step, parcels, violation } => {
-                self.on_step(step, parcels, violation);
+            Observation::Step { step, place, parcels, violation } => {
+                self.on_step(step, place, parcels, violation);
             }
-            Observation::Line(line) => self.on_line(line),
+            Observation::Line { line, place } => self.on_line(line, place),
+            Observation::Done => self.is_done = true,
             Observation::End { time, node } => self.on_end(time, self.script.position(node)),
         }
 
         let is_over = self.film.harm.is_some() || self.is_too_long();
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Whether the run has reached its end after a violation, and the reader has acted in between.
+    pub(super) fn has_recovered_with_later_action(&self) -> bool {
+        let is_later = |action: &Span| self.violated_at.is_some_and(|at| at < action.before);
+        self.is_done && self.film.actions.iter().flatten().any(is_later)
     }
 
     pub(super) fn finish(mut self) -> Result<Film, String> {
@@ -130,12 +144,14 @@ impl<'a> Recorder<'a> {
     fn on_step(
         &mut self,
         step: &Step<'_, Stack>,
+        place: Place,
         parcels: &[Parcel],
         violation: Option<&Violation>,
     ) {
         self.steps += 1;
         self.advance(step.time);
         let member = self.script.position(step.node);
+        let at = self.now;
 
         let traffic = self.flights.record(step, parcels, self.now, &self.states);
         let harm = self.history.see(step, member, &self.film, self.script);
@@ -150,8 +166,22 @@ impl<'a> Recorder<'a> {
         self.set_state(member, self.state_after(step, member));
         self.narrate(step, member, &traffic, &before);
 
-        self.is_violated |= violation.is_some();
-        let harm = harm.filter(|_| self.is_violated);
+        let has_traffic = traffic.arrived.is_some() || !traffic.sent.is_empty();
+        let is_visible = has_traffic || before != self.states[member] || self.now > at;
+        // The first step of a process belongs to its restart. No action can reach it earlier.
+        if is_visible && !matches!(step.input, Input::Start(_)) {
+            self.add_opening(at, place);
+        }
+        if let Some((_, action)) = self.command.take().filter(|(target, _)| *target == member)
+            && let Some(span) = &mut self.film.actions[action]
+        {
+            span.after = self.now;
+        }
+
+        if violation.is_some() {
+            self.violated_at = Some(at);
+        }
+        let harm = harm.filter(|_| self.violated_at.is_some());
         let cause = violation.filter(|_| self.ending == Ending::AtViolation);
         if let Some(harm) = harm.or_else(|| Some(harm::of_violation(cause?, member, &self.film))) {
             self.end_with(harm);
@@ -209,9 +239,27 @@ impl<'a> Recorder<'a> {
         self.planned.extend(losses.into_iter().map(|loss| (loss.at, Planned::Caption(loss))));
     }
 
-    fn on_line(&mut self, line: &Timed) {
+    fn on_line(&mut self, line: &Timed, place: Place) {
         self.advance(line.at);
+        let at = self.now;
 
+        self.add_opening(at, place);
+        self.show_line(line);
+
+        let Some(action) = line.by_reader else { return };
+        self.film.actions[action] = Some(Span { before: at - INSTANT / 2.0, after: self.now });
+        if let Action::Command(node, _) = line.action {
+            self.command = Some((self.script.position(node), action));
+        }
+    }
+
+    fn add_opening(&mut self, at: f64, place: Place) {
+        if at >= self.film.begin {
+            self.film.openings.push(Opening { at, place: place.to_string() });
+        }
+    }
+
+    fn show_line(&mut self, line: &Timed) {
         if let Action::Pause(node, _) | Action::Crash(node) = &line.action
             && self.states[self.script.position(*node)].process == Process::Stopped
         {
@@ -225,9 +273,8 @@ impl<'a> Recorder<'a> {
             Action::Restart { node, .. } => {
                 let member = self.script.position(*node);
                 self.flights.abandon(self.now, |flight| flight.from == member);
-
-                let holds = self.history.locks_of(member);
-                self.set_state(member, State { started: self.now, holds, ..State::default() });
+                self.history.forget_deliveries(member);
+                self.set_state(member, State::starting(self.now));
             }
             Action::Crash(node) => self.stop(self.script.position(*node)),
             Action::Fault(fault, span) => {
@@ -237,7 +284,14 @@ impl<'a> Recorder<'a> {
                     .extend(obstacles.first().map(|first| (until, Planned::Repair(first.label))));
                 self.film.obstacles.extend(obstacles);
             }
-            Action::Command(..) | Action::CannotSave(_) | Action::Drop(_) => {}
+            Action::Drop(name) => {
+                if let Some(flight) = self.flights.drop_message(name, self.now) {
+                    let to = &self.film.members[flight.to];
+                    let text = captions::loss(&self.film, &flight, "dropped", to);
+                    self.caption(flight.topic, Subject::Fault, text);
+                }
+            }
+            Action::Command(..) | Action::CannotSave(_) => {}
         }
 
         if let Some(text) = faults::caption(self.script, &self.film, &line.action) {
@@ -271,11 +325,11 @@ impl<'a> Recorder<'a> {
         self.plan_lease_end(member);
         self.history.end_process(member);
 
-        let State { started, holds, .. } = self.states[member].clone();
+        let started = self.states[member].started;
         let lease_until = Some(self.leases[member]);
         self.set_state(
             member,
-            State { process: Process::Stopped, started, holds, lease_until, ..State::default() },
+            State { process: Process::Stopped, started, lease_until, ..State::default() },
         );
     }
 
@@ -314,8 +368,7 @@ impl<'a> Recorder<'a> {
                 }
             }
             Planned::LeaseEnd(member) if self.history.expire(member, at) => {
-                let holds = self.history.locks_of(member);
-                self.set_state(member, State { holds, ..self.states[member].clone() });
+                self.set_state(member, self.states[member].clone());
 
                 let name = &self.film.members[member];
                 self.caption(
@@ -358,7 +411,15 @@ impl<'a> Recorder<'a> {
         self.film.harm = Some(harm);
     }
 
-    fn set_state(&mut self, member: usize, state: State) {
+    /// Changes the state of a member, and adds the locks of its programs.
+    fn set_state(&mut self, member: usize, mut state: State) {
+        state.holds = self.history.locks_of(member);
+
+        // Those programs still rely on the lease of the ended process.
+        let old_lease = self.history.lease_of_orphans(member);
+        state.is_orphaned = old_lease.is_some();
+        state.lease_until = old_lease.or(state.lease_until);
+
         if mem::replace(&mut self.states[member], state.clone()) != state {
             self.film.frames.push(Frame { at: self.now, member, state });
         }
@@ -367,10 +428,8 @@ impl<'a> Recorder<'a> {
     fn state_after(&self, step: &Step<'_, Stack>, member: usize) -> State {
         let status = step.machine.status();
         let mut state = State {
-            started: self.states[member].started,
             is_outside: !status.change.is_some_and(|change| change.member),
-            holds: self.history.locks_of(member),
-            ..State::default()
+            ..State::starting(self.states[member].started)
         };
 
         if let Some(status) = status.lock {
