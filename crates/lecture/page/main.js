@@ -1,16 +1,17 @@
 // @ts-check
 // Connects the parts of the page: opens the run that the address names, draws it, and handles the controls.
 
-import { actionButtons, button } from "./actions.js";
+import { ActionBar, button } from "./actions.js";
 import { html, part, replace, setText } from "./dom.js";
 import { firstRun } from "./engine.js";
 import { address, currentLink, namesRun, parse } from "./link.js";
 import { drawMenu, ruleChoice, TITLES } from "./menu.js";
+import { actionsBy, placeAt } from "./moment.js";
 import { panel } from "./panels.js";
 import { picture } from "./picture.js";
 import { Player } from "./player.js";
 import { sceneAt } from "./scene.js";
-import { loadCatalog, loadShow } from "./show.js";
+import { loadCatalog, loadShow, scriptOnScreen } from "./show.js";
 
 /** @import { Catalog, Link, Show } from "./types.d.ts" */
 
@@ -21,6 +22,8 @@ const editor = /** @type {HTMLTextAreaElement} */ (part("script"));
 let catalog;
 /** @type {Player | undefined} */
 let player;
+/** @type {ActionBar} */
+let actionBar;
 /** The member that the reader has chosen for actions. Until then, they concern the first one. */
 let selected = -1;
 /** Counts the requests for a run, so that a late answer does not replace a newer one. */
@@ -45,8 +48,10 @@ async function load(link, begin = (player) => goToLink(player, link)) {
 
   part("problem").hidden = true;
   document.title = `${show.lesson?.title ?? TITLES[show.topic]} · Roundelay`;
-  editor.value = show.script.trimEnd();
+  // This discards the edits. Until the reader types again, the editor follows the run.
+  editor.form?.reset();
   drawMenu(catalog, show, open);
+  drawActions(show);
   begin(player);
   return true;
 }
@@ -57,7 +62,8 @@ async function load(link, begin = (player) => goToLink(player, link)) {
  * @param {(player: Player) => void} [begin]
  */
 async function open(link, begin) {
-  if (await load(link, begin)) history.pushState(null, "", address(link));
+  saveAddress();
+  if (await load(link, begin) && player) history.pushState(null, "", address(player.show.link));
 }
 
 /**
@@ -65,8 +71,9 @@ async function open(link, begin) {
  * @param {Link} link
  */
 function goToLink(player, link) {
-  if (player.show.isFree) player.seek(Number(link.at) || 0);
-  else player.jump((parseInt(link.step ?? "") || 1) - 1);
+  // The step of a lesson also selects one of its films.
+  player.jump(player.show.isFree ? 0 : (parseInt(link.step ?? "") || 1) - 1);
+  if (player.show.isFree || link.at !== undefined) player.seek(Number(link.at) || 0);
 }
 
 /** @param {unknown} error */
@@ -81,12 +88,23 @@ function report(error) {
   return null;
 }
 
+/**
+ * @param {Player} player
+ * @returns {Link}
+ */
+function linkOnScreen({ show, step, index, time }) {
+  if (show.isFree) return { ...show.link, at: String(time) };
+  return { ...show.link, step: String(index + 1), at: time === step.at ? undefined : String(time) };
+}
+
 function draw() {
   if (!player) return;
   const { show, step, time } = player;
   const scene = sceneAt(step.film, show.topic, time);
+  show.link = linkOnScreen(player);
 
   replace(part("picture"), picture(scene, selected));
+  actionBar.draw(scene, Math.max(selected, 0), actionsBy(show.link.actions, step.film, time).length);
   replace(part("panel"), ...panel(scene));
   document.body.classList.toggle("harm", scene.harm !== null);
   drawRule(show, step.film.without);
@@ -115,44 +133,49 @@ function drawRule(show, missing) {
 
 function onRest() {
   if (!player) return;
-  const { show, step, time, index } = player;
+  const { show, step } = player;
 
-  show.link = show.isFree ? { ...show.link, at: String(time) } : { ...show.link, step: String(index + 1) };
   setText(part("transcript"), step.film.transcript);
-  drawActions(player);
+  editor.defaultValue = scriptOnScreen(show, step.film);
 
   // Browsers limit how often a page may change its address.
   clearTimeout(addressTimer);
-  addressTimer = setTimeout(() => history.replaceState(null, "", address(show.link)), 150);
+  addressTimer = setTimeout(saveAddress, 150);
 }
 
-/** @param {Player} player */
-function drawActions({ show, step, time }) {
-  const { link, lesson, isFree } = show;
-  const scene = sceneAt(step.film, show.topic, time);
+function saveAddress() {
+  if (player) history.replaceState(null, "", address(player.show.link));
+}
 
-  const undo = () => open({ ...link, actions: link.actions.slice(0, -1), at: link.actions.at(-1)?.match(/(\d+)ms/)?.[1] });
+/** @param {Show} show */
+function drawActions(show) {
+  const { link, lesson, isFree, steps: [{ film }] } = show;
+  actionBar = new ActionBar(film.members, { select, act, pause: () => player?.pause() });
+
+  const undo = () => open({ ...link, actions: link.actions.slice(0, -1), at: String(film.actions.at(-1)?.before ?? film.end) });
   const resume = () => open({ lesson: lesson?.name, step: link.step, actions: [] });
 
-  replace(part("actions"),
-    ...actionButtons(scene, Math.max(selected, 0), link.actions.length, { select, act }),
+  replace(part("actions"), ...actionBar.elements, isFree && html("span", { class: "run" },
     link.actions.length > 0 && button({ id: "undo" }, "Undo", undo),
-    isFree && ruleChoice(catalog, show, open),
-    isFree && lesson && button({ id: "resume" }, "Back to the lesson", resume));
+    ruleChoice(catalog, show, open),
+    lesson && button({ id: "resume" }, "Back to the lesson", resume)));
 }
 
 /**
- * Adds a line to the script, and shows its effect.
- * @param {string} line
+ * Adds an action to the script at the moment on the screen, and shows its effect.
+ * @param {string} action A line without its time, such as `p1 crashes`.
  */
-function act(line) {
+function act(action) {
   if (!player) return;
-  const { link, isFree, topic } = player.show;
-  const { film } = player.step;
+  player.pause();
 
-  const without = isFree ? link.without : film.without?.name;
-  const at = parseInt(line.split(" ")[1]);
-  open({ ...link, without, topic, actions: [...link.actions, line], at: String(at) }, (player) => showEffect(player, film, at));
+  const { show: { link, isFree, topic }, step: { film }, time } = player;
+  const place = placeAt(film, time);
+  if (place === null) return;
+
+  const without = isFree ? link.without : film.without?.name ?? "none";
+  const actions = [...actionsBy(link.actions, film, time), `at ${place} ${action}`];
+  open({ ...link, without, topic, actions }, showEffect);
 }
 
 /**
@@ -166,15 +189,11 @@ function touch({ target }) {
 }
 
 /**
- * Goes to the first event that an action has changed.
+ * Goes to the last action.
  * @param {Player} player
- * @param {import("./types.d.ts").Film} before
- * @param {number} at
  */
-function showEffect(player, before, at) {
-  const known = new Set(before.captions.map((caption) => `${caption.at} ${caption.text}`));
-  const index = player.show.steps.findIndex((step, index) => index > 0 && (step.since ?? step.at) >= at && !known.has(`${step.at} ${step.text}`));
-  player.jump(index < 0 ? Infinity : index);
+function showEffect(player) {
+  player.seek(player.step.film.actions.at(-1)?.after ?? Infinity);
 
   // Space would otherwise press the same button again.
   part("next").focus();
@@ -184,7 +203,6 @@ function showEffect(player, before, at) {
 function select(member) {
   selected = member;
   draw();
-  onRest();
 }
 
 /**
@@ -240,7 +258,7 @@ async function start() {
 
 part("next").addEventListener("click", next);
 part("back").addEventListener("click", back);
-part("play").addEventListener("click", () => player?.setPlaying(!player.isPlaying));
+part("play").addEventListener("click", () => (player?.isPlaying ? player.pause() : player?.play()));
 slider.addEventListener("input", () => {
   // The slider rounds its value, and might otherwise stop just before the last event.
   const isAtEnd = Number(slider.max) - slider.valueAsNumber < 0.01;
@@ -253,7 +271,7 @@ part("picture").addEventListener("click", (event) => event.detail === 0 && touch
 
 part("editor").addEventListener("submit", async (event) => {
   event.preventDefault();
-  await open({ script: editor.value, actions: [] });
+  await open({ script: editor.value, topic: player?.show.topic, actions: [] });
   scrollTo(0, 0);
 });
 

@@ -112,7 +112,7 @@ function stories(catalog, show, open) {
   const story = select("story", "Story", chosen, options, (name) => open(name ? { story: name, actions: [] } : { seed: "1", actions: [] }));
 
   const topics = film.topics.map((one) => option(one, TITLES[one]));
-  const view = topics.length > 1 && select("topic", "Protocol", topic, topics, (topic) => open({ ...link, topic }));
+  const view = topics.length > 1 && select("topic", "Protocol", topic, topics, (topic) => open({ ...show.link, topic }));
 
   return [story, ...(link.seed === undefined ? [] : randomStory(show, open)), view];
 }

@@ -89,16 +89,12 @@ function rumors(scene) {
 /** @param {Scene} scene */
 function histories(scene) {
   // All columns show the same positions, so that differences stand side by side.
-  const last = Math.max(0, ...scene.histories.map((history) => history.at(-1)?.position ?? 0));
+  const last = Math.max(0, ...[...scene.histories, ...scene.forgotten].flat().map(({ position }) => position));
   const first = Math.max(1, Math.min(last - ENTRIES_MAX + 1, scene.harm?.position ?? last));
   const positions = Array.from({ length: Math.max(Math.min(last - first + 1, ENTRIES_MAX), 1) }, (_, index) => first + index);
 
   const delivered = positions.map((position) => {
-    const cells = scene.histories.map((history, member) => {
-      const delivery = history.find((one) => one.position === position);
-      const isWrong = scene.harm?.position === position && scene.harm.members.includes(member);
-      return html("td", {}, delivery && message(delivery.message, isWrong));
-    });
+    const cells = scene.states.map((_, member) => cell(scene, member, position));
     return html("tr", { class: scene.harm?.position === position && "differs" }, html("th", { scope: "row" }, String(position)), ...cells);
   });
 
@@ -114,6 +110,22 @@ function histories(scene) {
     html("tr", {}, html("td", { class: "corner" }), ...names),
     heading("Delivered, in this order"), ...delivered,
     heading("Held back"), html("tr", { class: "queues" }, html("td", {}), ...queues))];
+}
+
+/**
+ * Shows what a member has delivered at a position. A restart does not undo a delivery, so an earlier one stays visible.
+ * @param {Scene} scene
+ * @param {number} member
+ * @param {number} position
+ */
+function cell({ histories, forgotten, harm }, member, position) {
+  const [current, earlier] = [histories, forgotten].map((all) => all[member].find((one) => one.position === position)?.message);
+  const isWrong = harm?.position === position && harm.members.includes(member);
+  const isRepeated = current?.sender === earlier?.sender && current?.text === earlier?.text;
+
+  return html("td", {},
+    earlier && !isRepeated && html("div", { class: "forgotten" }, message(earlier, isWrong), html("p", { class: "note" }, "before its restart")),
+    current && message(current, isWrong));
 }
 
 /**

@@ -1,7 +1,7 @@
 // @ts-check
 // Draws a scene: the members, the links between them, and the messages on those.
 
-import { dropLine } from "./actions.js";
+import { dropAction } from "./actions.js";
 import { classes, seconds, svg } from "./dom.js";
 import { Circle, overlaps } from "./geometry.js";
 
@@ -355,13 +355,13 @@ function progressOf(scene, circle, { from, to, kind, sent, due, loss }) {
  * @param {Flight} flight
  */
 function dropButton(scene, flight) {
-  const line = dropLine(scene, flight);
-  if (!line) return {};
+  const action = dropAction(scene, flight);
+  if (!action) return {};
 
   const { members } = scene.film;
   const what = flight.kind === "token" ? "the token" : `“${flight.label}”`;
   const label = `Drop ${what} from ${members[flight.from]} to ${members[flight.to]}`;
-  return { id: flight.name.replaceAll(" ", "_"), role: "button", tabindex: 0, "aria-label": label, "data-drop": line };
+  return { id: flight.name.replaceAll(" ", "_"), role: "button", tabindex: 0, "aria-label": label, "data-drop": action };
 }
 
 /**

@@ -15,6 +15,7 @@ export class Player {
   index = 0;
   time = 0;
   isPlaying = false;
+  #isMoving = false;
   #animation = 0;
   #timer = 0;
 
@@ -61,27 +62,40 @@ export class Player {
     this.#rest(within);
   }
 
-  /** Goes to the next step. */
+  /** Goes to the next step. The player may have stopped before the current one, and then goes there. */
   advance() {
     const { film, at } = this.step;
-    const next = this.show.steps[this.index + 1];
-    const from = Math.max(this.time, at);
+    const isBefore = !this.#isMoving && this.time < at;
+    const index = isBefore ? this.index : this.index + 1;
+
+    const next = this.show.steps[index];
+    const from = isBefore ? this.time : Math.max(this.time, at);
     if (next?.film !== film || next.at - from < 1 || matchMedia("(prefers-reduced-motion: reduce)").matches) {
-      this.jump(this.index + 1);
+      this.jump(index);
       return;
     }
 
     this.#cancel();
-    this.index += 1;
+    this.index = index;
     this.#animate(this.#stages(from, next.at));
   }
 
-  /** @param {boolean} isPlaying */
-  setPlaying(isPlaying) {
-    this.isPlaying = isPlaying;
-    if (isPlaying && this.isAtEnd) this.jump(0);
-    else if (isPlaying) this.advance();
-    else this.jump(this.index);
+  /** Goes through the steps by itself. */
+  play() {
+    this.isPlaying = true;
+    if (this.isAtEnd) this.jump(0);
+    else this.advance();
+  }
+
+  /** Stays at the moment on the screen. */
+  pause() {
+    this.isPlaying = false;
+    if (this.#isMoving) {
+      this.seek(this.time);
+    } else {
+      this.#cancel();
+      this.draw();
+    }
   }
 
   /** Stops for good. */
@@ -106,6 +120,7 @@ export class Player {
     const count = stages.length - 1;
     const duration = Math.min(count * STAGE + 200, ANIMATION_MAX);
     const start = performance.now();
+    this.#isMoving = true;
 
     const frame = () => {
       const place = (count * (performance.now() - start)) / duration;
@@ -125,6 +140,7 @@ export class Player {
   /** @param {number} time */
   #rest(time) {
     this.time = time;
+    this.#isMoving = false;
     this.isPlaying &&= !this.isAtEnd;
     if (this.isPlaying) {
       const pause = this.show.isFree ? STAGE : this.step.text.length * READING;
@@ -136,6 +152,7 @@ export class Player {
   }
 
   #cancel() {
+    this.#isMoving = false;
     cancelAnimationFrame(this.#animation);
     clearTimeout(this.#timer);
   }

@@ -39,6 +39,7 @@ export function sceneAt(film, chosen, time) {
     obstacles: film.obstacles.filter(({ since, until }) => since <= time && time < until),
     rumors,
     histories: states.map((_, member) => film.deliveries.filter((one) => one.member === member && remembers(member, one.at))),
+    forgotten: states.map(({ started }, member) => film.deliveries.filter((one) => one.member === member && one.at < started)),
     harm,
   };
 }

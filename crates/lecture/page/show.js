@@ -27,7 +27,7 @@ export async function loadShow(link, catalog) {
   const lesson = catalog.lessons.find(({ name }) => name === link.lesson) ?? null;
   const script = await scriptOf(link, catalog);
 
-  if (lesson && link.at === undefined && link.without === undefined && link.actions.length === 0) {
+  if (lesson && link.without === undefined && link.actions.length === 0) {
     /** @type {{ film: Film, steps: { at: number, text: string }[] }[]} */
     const acts = await ask({ ask: "lesson", name: lesson.name });
     const steps = acts.flatMap(({ film, steps }) => steps.map((step) => ({ film, ...step })));
@@ -54,6 +54,19 @@ async function scriptOf(link, catalog) {
   const found = known.find((one) => one.name === name);
   if (!found) throw new Error(`there is no ${kind} ${name}; choose one above`);
   return found.script;
+}
+
+/**
+ * Returns a script that gives the same film by itself: with its missing rule, and with the actions of the reader.
+ * @param {Show} show
+ * @param {Film} film
+ */
+export function scriptOnScreen({ script, link }, film) {
+  // A transcript may follow the dashes.
+  const lines = script.split("-----")[0].trimEnd().split("\n").filter((line) => !/^\s*(without|break)\s/.test(line));
+
+  if (film.without) lines.push(`without ${film.without.name}`);
+  return [...lines, ...link.actions.map((action) => `do ${action}`)].join("\n");
 }
 
 /**

@@ -15,6 +15,7 @@ export interface State {
   is_outside: boolean;
   has_token: boolean;
   holds: string[];
+  is_orphaned: boolean;
   waits: boolean;
   lease_until: number | null;
   embargo_until: number;
@@ -57,6 +58,8 @@ export interface Film {
   rumors: { text: string; heard: [number, number][] }[];
   deliveries: Delivery[];
   captions: { at: number; since: number | null; topic: Topic; text: string }[];
+  openings: { at: number; place: string }[];
+  actions: ({ before: number; after: number } | null)[];
   harm: Harm | null;
   transcript: string;
 }
@@ -73,13 +76,14 @@ export interface Link {
   /** The size of a random story, and whether it has faults. */
   nodes?: string;
   trouble?: string;
+  /** The rule to leave out, or `none`. A lesson with this or with actions has been taken over by the reader. */
   without?: string;
   /** The lines that the reader has added to the script. */
   actions: string[];
   topic?: string;
   /** The step of a lesson, from 1. */
   step?: string;
-  /** The time. A lesson with a time has been taken over by the reader. */
+  /** The time. A lesson needs it only between two steps. */
   at?: string;
 }
 
@@ -105,5 +109,7 @@ export interface Scene {
   /** For each rumor so far, how often each member has heard it. */
   rumors: { text: string; origin: number; counts: number[] }[];
   histories: Delivery[][];
+  /** What each member had delivered before its restart. */
+  forgotten: Delivery[][];
   harm: Harm | null;
 }

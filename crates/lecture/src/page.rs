@@ -20,6 +20,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/geometry.js", SCRIPT, include_str!("../page/geometry.js")),
     ("/link.js", SCRIPT, include_str!("../page/link.js")),
     ("/menu.js", SCRIPT, include_str!("../page/menu.js")),
+    ("/moment.js", SCRIPT, include_str!("../page/moment.js")),
     ("/panels.js", SCRIPT, include_str!("../page/panels.js")),
     ("/picture.js", SCRIPT, include_str!("../page/picture.js")),
     ("/player.js", SCRIPT, include_str!("../page/player.js")),

@@ -3,24 +3,19 @@
 //! `make test-lecture` builds the folder and names it in `LECTURE`. The key moments of the lessons are saved in
 //! `target/tmp`.
 
+mod actions;
+mod reader;
+
 use crate::harness::{
-    Dir, Process, assert_contains, skip,
+    Dir, assert_contains,
+    machines::Machines,
     web::{Browser, JSON, get, port_of, request},
 };
+use reader::{DESKTOP, PHONE};
+pub(crate) use reader::{Reader, serve_by_program};
 use serde_json::{Value, json};
-use std::{
-    env, fs,
-    io::{BufRead as _, BufReader, Write as _},
-    net::{TcpListener, TcpStream},
-    path::{Path, PathBuf},
-    thread,
-};
 
 const RIGHT: &str = "\u{e014}";
-const LEFT: &str = "\u{e012}";
-const ENTER: &str = "\u{e007}";
-const DESKTOP: (u32, u32) = (1280, 800);
-const PHONE: (u32, u32) = (390, 740);
 
 /// What the page says at the end of each lesson's run without its rule.
 const HARMS: [(&str, &str); 9] = [
@@ -35,168 +30,7 @@ const HARMS: [(&str, &str); 9] = [
     ("lost-message", "In position 1, p1 has “sell”, but p3 has “buy”."),
 ];
 
-/// Starts `sim play`, and returns the address of its page.
-pub(crate) fn serve_by_program(dir: &Dir, args: &str) -> (Process, String) {
-    let mut play = dir.start(&format!("sim play {args}"));
-    let line = play.line();
-    let address = line.split(' ').find(|word| word.starts_with("http://")).unwrap();
-    (play, address.to_owned())
-}
-
-/// Serves the folder below a path, as the simplest web server would, and returns its address.
-fn serve_folder() -> Option<String> {
-    let folder = env::var_os("LECTURE").map(PathBuf::from).filter(|folder| folder.is_dir());
-    let Some(folder) = folder else {
-        skip(
-            "the folder of the lecture is missing; `make test-lecture` builds it after `rustup target add wasm32-unknown-unknown`",
-        );
-        return None;
-    };
-
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}/course/", listener.local_addr().unwrap());
-    thread::spawn(move || {
-        for stream in listener.incoming().map_while(Result::ok) {
-            let folder = folder.clone();
-            thread::spawn(move || send_file(&folder, &stream));
-        }
-    });
-    Some(address)
-}
-
-fn send_file(folder: &Path, mut stream: &TcpStream) -> Option<()> {
-    let lines = BufReader::new(stream).lines().map_while(Result::ok);
-    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-    let name = head.first()?.split([' ', '?']).nth(1)?.strip_prefix("/course/")?;
-    let name = if name.is_empty() { "index.html" } else { name };
-
-    let kind = match name.rsplit_once('.')?.1 {
-        "html" => "text/html",
-        "css" => "text/css",
-        "js" => "text/javascript",
-        "svg" => "image/svg+xml",
-        _ => "application/octet-stream",
-    };
-    let body = fs::read(folder.join(name)).ok()?;
-    write!(stream, "HTTP/1.0 200 OK\r\ncontent-type: {kind}\r\n\r\n").ok()?;
-    stream.write_all(&body).ok()
-}
-
-/// A browser that shows the lecture without animations.
-pub(crate) struct Reader {
-    pub(crate) browser: Browser,
-    address: String,
-}
-
 impl Reader {
-    pub(crate) fn new(browser: Browser, address: String) -> Self {
-        browser.prefer("prefers-reduced-motion", "reduce");
-        browser.resize(DESKTOP);
-        Self { browser, address }
-    }
-
-    fn of_folder() -> Option<Self> {
-        let address = serve_folder()?;
-        Some(Self::new(Browser::start()?, address))
-    }
-
-    pub(crate) fn open(&self, link: &str) {
-        self.browser.open("about:blank");
-        self.browser.open(&format!("{}{link}", self.address));
-        self.browser
-            .wait("return !!document.querySelector('#picture svg, #problem:not([hidden])')");
-    }
-
-    fn text(&self, selector: &str) -> String {
-        let text =
-            self.browser.run(&format!("return document.querySelector({selector:?}).textContent"));
-        text.as_str().unwrap().to_owned()
-    }
-
-    fn count(&self, selector: &str) -> u64 {
-        self.browser
-            .run(&format!("return document.querySelectorAll({selector:?}).length"))
-            .as_u64()
-            .unwrap()
-    }
-
-    fn click(&self, selector: &str) {
-        self.browser.run(&format!("document.querySelector({selector:?}).click()"));
-    }
-
-    /// Presses and releases the mouse button, or a finger, on the middle of an element.
-    fn press(&self, selector: &str, is_finger: bool) {
-        let point = self.browser.run(&format!(
-            "const box = document.querySelector({selector:?}).getBoundingClientRect();
-             return {{ x: box.x + box.width / 2, y: box.y + box.height / 2 }}"
-        ));
-
-        if is_finger {
-            for (kind, points) in [("touchStart", json!([point])), ("touchEnd", json!([]))] {
-                let event = json!({ "type": kind, "touchPoints": points });
-                self.browser.devtools("Input.dispatchTouchEvent", &event);
-            }
-        } else {
-            for kind in ["mousePressed", "mouseReleased"] {
-                let event = json!({ "type": kind, "x": point["x"], "y": point["y"], "button": "left", "clickCount": 1 });
-                self.browser.devtools("Input.dispatchMouseEvent", &event);
-            }
-        }
-    }
-
-    /// Lets a member act, and waits for the sentence about it.
-    fn act(&self, member: usize, button: &str, caption: &str) {
-        self.click(&format!("#member-{member}"));
-        self.click(button);
-        self.browser.wait_text("#caption", caption);
-    }
-
-    /// Steps on until a sentence contains this text.
-    fn step_to(&self, caption: &str) {
-        let found = self.browser.run(&format!(
-            "const has = () => document.querySelector('#caption').textContent.includes({caption:?});
-             for (let steps = 0; steps < 500 && !has(); steps++) document.querySelector('#next').click();
-             return has()"
-        ));
-        assert_eq!(found, true, "no step says {caption:?}");
-    }
-
-    /// Sends a request to the page's simulator.
-    fn ask(&self, request: &Value) -> Value {
-        let request = Value::from(request.to_string());
-        self.browser.run(&format!(
-            "return import('./engine.js').then((engine) => engine.exchange({request})).then(JSON.parse)"
-        ))
-    }
-
-    /// Checks that the picture, the panel, the sentence and the controls need no scrolling.
-    fn expect_one_screen(&self) {
-        let outside = self.browser.run(
-            "const aside = document.querySelector('aside');
-             const parts = [...document.querySelectorAll('#picture .member, #picture .flight, #caption, #next, #actions')];
-             const outside = parts.filter((part) => {
-               const { left, right, top, bottom } = part.getBoundingClientRect();
-               return left < 0 || top < 0 || right > innerWidth || bottom > innerHeight;
-             });
-             if (aside.scrollHeight > aside.clientHeight + 1) outside.push(aside);
-             return outside.map((part) => part.textContent)",
-        );
-        assert_eq!(outside, json!([]), "{}", self.text("#caption"));
-    }
-
-    /// Checks that no message covers another one, a member, or the label of a link.
-    fn expect_no_overlap(&self) {
-        let covering = self.browser.run(
-            "const boxes = (selector) => [...document.querySelectorAll(selector)].map((it) => [it, it.getBoundingClientRect()]);
-             const others = boxes('#picture :is(.envelope, .name, .obstacle)');
-             const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
-             return boxes('#picture .envelope')
-               .filter(([one, a]) => others.some(([other, b]) => one !== other && overlap(a, b)))
-               .map(([one]) => one.parentNode.textContent)",
-        );
-        assert_eq!(covering, json!([]), "{}", self.text("#caption"));
-    }
-
     /// Presses a key for each step of the current lesson. Returns the sentence at which something has gone wrong.
     fn read_lesson(&self, name: &str) -> Option<String> {
         let steps: usize = self.text("#place").strip_prefix("1 of ").unwrap().parse().unwrap();
@@ -288,67 +122,6 @@ fn browser_computes_the_same_runs() {
 }
 
 #[test]
-fn reader_takes_over_and_shares_the_link() {
-    let Some(reader) = Reader::of_folder() else { return };
-    reader.open("#lesson=ring&step=9");
-
-    reader.act(2, "#kill", "p3 is killed.");
-    reader.step_to("The lease of p3 runs out");
-    reader.act(2, "#kill", "p3 restarts.");
-    reader.act(3, "#cut", "A cut separates p4 from p1, p2 and p3.");
-    assert_eq!(reader.count(".wall"), 1);
-    reader.act(1, "#command", "p2 wants the lock");
-    reader.act(0, "#pause", "p1 freezes for 5 s.");
-
-    let picture = "return document.querySelector('#stage').innerHTML.replace(' selected', '') + document.querySelector('#caption').textContent";
-    let shown = reader.browser.run(picture);
-    let link = reader.browser.wait("return location.hash.includes('pauses') && location.hash.match(/at=[0-9]+[.]/) && location.hash");
-    reader.open(link.as_str().unwrap());
-    assert_eq!(reader.browser.run(picture), shown);
-
-    reader.click("#undo");
-    reader.browser.wait_count(".member.paused", 0);
-    reader.step_to("The run ends without a wrong result");
-    reader.click("#resume");
-    reader.browser.wait_text("#place", "9 of");
-    reader.browser.type_keys(LEFT);
-    assert_contains(&reader.text("#place"), "8 of");
-
-    drops_messages(&reader);
-
-    reader.open("#lesson=clocks");
-    reader.act(1, "#command", "p2 sends “apple” with time 1.");
-    reader.open("#lesson=gossip");
-    reader.act(4, "#command", "p5 starts the rumor “apple” and tells p4 and p6.");
-    reader.browser.expect_no_errors();
-}
-
-fn drops_messages(reader: &Reader) {
-    let to_p1 = "[aria-label='Drop “lunch?” from p3 to p1']";
-    let to_p2 = "[aria-label='Drop “lunch?” from p3 to p2']";
-    reader.open("#lesson=clocks&step=3");
-
-    reader.press(to_p1, false);
-    reader.browser.wait_text("#caption", "“lunch?” is dropped on the way to p1.");
-    reader.press(to_p2, true);
-    reader.browser.wait_text("#caption", "“lunch?” is dropped on the way to p2.");
-    assert_eq!((reader.count(".flight.lost"), reader.count("[data-drop]")), (2, 0));
-
-    reader.click("#undo");
-    reader.browser.wait_count(to_p2, 1);
-    reader.browser.run(&format!("document.querySelector({to_p2:?}).focus()"));
-    reader.browser.type_keys(ENTER);
-    reader.browser.wait_count(".flight.lost", 2);
-    reader.step_to("delivers “lunch?”");
-
-    reader.open("#lesson=clocks&step=3");
-    reader.act(0, "#cut", "A cut separates p1");
-    reader.step_to("“lunch?” is lost on the way to p1.");
-    assert_eq!(reader.count(".flight.lost"), 1);
-    reader.step_to("The members repeat themselves");
-}
-
-#[test]
 fn animation_shows_the_token_on_its_way() {
     let Some(reader) = Reader::of_folder() else { return };
     reader.browser.prefer("prefers-reduced-motion", "no-preference");
@@ -396,6 +169,95 @@ fn links_name_stories_and_explain_mistakes() {
         reader.browser.wait_text("#place", "1 of");
     }
     reader.browser.expect_no_errors();
+}
+
+#[test]
+fn link_keeps_the_moment_of_the_slider() {
+    let Some(reader) = Reader::of_program() else { return };
+
+    // The second act of this lesson has the same times as the first.
+    for link in ["#lesson=cut-off&step=2", "#lesson=cut-off&step=12", "#seed=1&nodes=3"] {
+        reader.open(link);
+        reader.slide_to(2345.5);
+        let shown = reader.screen();
+
+        reader.open(&reader.link_with("at=2345.5"));
+        assert_eq!(reader.screen(), shown, "{link}");
+    }
+
+    reader.slide_to(4000.0);
+    reader.choose("#topic", "order");
+    reader.browser.wait_count(".histories", 1);
+    assert_eq!(reader.text("#place"), "4.00 s");
+}
+
+#[test]
+fn program_keeps_its_address_after_a_restart() {
+    let Some(machines) = Machines::new(1) else { return };
+
+    for _ in 0..2 {
+        let mut play = machines.spawn(1, "sim play");
+        assert_contains(&play.line(), " http://127.0.0.1:7463/ ");
+        play.stop();
+    }
+}
+
+#[test]
+fn editor_has_the_script_of_the_run_on_the_screen() {
+    let Some(reader) = Reader::of_program() else { return };
+    let run_script = || {
+        reader.click("#editor button");
+        reader.link_with("script=");
+    };
+
+    reader.open("#lesson=two-holders&step=3");
+    reader.act(0, "#pause", "p1 freezes");
+    let transcript = reader.text("#transcript");
+    run_script();
+    assert_eq!(reader.text("#transcript"), transcript);
+    reader.step_to("p2 and p3 both hold the lock.");
+
+    reader.choose("#without", "none");
+    reader.browser.wait_count("#rule.missing", 0);
+    assert_eq!(reader.browser.run("return script.value.includes('without')"), false);
+
+    // The second act has the rule.
+    for (steps, missing_rules) in [(0, 1), (8, 0)] {
+        reader.open("#lesson=two-holders");
+        for _ in 0..steps {
+            reader.click("#next");
+        }
+        run_script();
+        assert_eq!(reader.count("#rule.missing"), missing_rules);
+    }
+}
+
+#[test]
+fn phone_shows_every_control() {
+    let Some(reader) = Reader::of_program() else { return };
+
+    for (width, height) in [PHONE, (320, 568), (740, 340)] {
+        reader.browser.resize((width, height));
+
+        for (name, link) in [
+            ("lesson", "#lesson=gossip&step=5"),
+            ("action", "#lesson=cut-off&step=3&do=at+2100ms+p1+crashes&at=2101"),
+            ("seed", "#seed=3&nodes=9&do=at+2100ms+p1+crashes&at=2101"),
+        ] {
+            reader.open(link);
+            reader.browser.save_screenshot(&format!("lecture-phone-{name}-{width}"));
+
+            let hidden = reader.browser.run(
+                "const controls = [...document.querySelectorAll('.screen :is(a, button, input, select)')];
+                 return controls.filter((control) => {
+                   const { left, right, top, bottom, width } = control.getBoundingClientRect();
+                   const isOnTop = control.contains(document.elementFromPoint((left + right) / 2, (top + bottom) / 2));
+                   return width > 0 && (!isOnTop || left < 0 || top < 0 || right > innerWidth || bottom > innerHeight);
+                 }).map((control) => control.id || control.textContent)",
+            );
+            assert_eq!(hidden, json!([]), "{link} at {width} x {height}");
+        }
+    }
 }
 
 #[test]

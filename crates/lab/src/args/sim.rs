@@ -125,6 +125,9 @@ pub struct Story {
     pub output: OutputArgs,
 }
 
+/// A fixed port keeps links valid after a restart. Agents on one machine count up from the next one.
+const LECTURE_PORT: u16 = 7463;
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -151,7 +154,7 @@ pub struct Play {
     pub nodes: Option<u16>,
 
     /// Port on this machine; 0 chooses a free one
-    #[arg(long, value_name = "PORT", default_value_t = 0, value_parser = number(0..=u16::MAX))]
+    #[arg(long, value_name = "PORT", default_value_t = LECTURE_PORT, value_parser = number(0..=u16::MAX))]
     pub port: u16,
 
     /// Open the page in a browser

@@ -150,7 +150,7 @@ fn tools() -> Vec<Row> {
         row("sim gossip --nodes 10 --rumors 1", "\n"),
         row("sim fleet --machines 20", "\n"),
         row("sim story", "lost-holder"),
-        row("sim play", "").kind(Kind::Serves),
+        row("sim play --port 0", "").kind(Kind::Serves),
         row("trace export p1.rec", "hello"),
         row("key generate $ID.key", "can join").on_stderr(),
         row("config show --config empty.toml", "\n"),

@@ -154,7 +154,7 @@ fn pages_of_other_programs_follow_the_same_rule() {
     let mut peer = dir.start_node("multicast peer --peers machines.txt --no-generate --stay");
     let mut demo = dir.start("demo --nodes 2 --for 1h");
     let demo_port = web::port_of(demo.line().trim_end_matches("#ring"));
-    let (_lecture, address) = serve_by_program(&dir, "--port 0");
+    let (_lecture, address) = serve_by_program(&dir, "");
     let lecture_port = web::port_of(&address);
 
     for port in [port, demo_port, lecture_port] {
