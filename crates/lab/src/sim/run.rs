@@ -60,7 +60,7 @@ fn case(args: &Run) -> Result<Case, Usage> {
     let mut case = new(args.seed, args.selection.selection());
     if args.joiners && !case.whole.group {
         return Err(Usage(format!(
-            "--joiners: the nodes of seed {} form no group; choose another --seed",
+            "--joiners: the nodes of seed {} form no group; choose another --seed or --protocol",
             args.seed
         )));
     }
@@ -167,8 +167,8 @@ mod tests {
 
     #[test]
     fn printed_command_keeps_the_rule_and_the_joiners() {
-        let start = "roundelay sim run --seed 11 --protocol lock --joiners";
-        for rest in ["--without repeat-passes,task:p1", "--only task:p1 --without repeat-passes"] {
+        let start = "roundelay sim run --seed 11 --protocol lock --nodes 3 --joiners";
+        for rest in ["--without repeat-passes,loss", "--only loss --without repeat-passes"] {
             let line = format!("{start} {rest}");
             assert_eq!(parsed(&line).reproduction(), line);
         }

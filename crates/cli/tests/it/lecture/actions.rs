@@ -121,7 +121,7 @@ fn action_during_an_animation_happens_at_that_moment() {
 fn action_comes_before_the_rest_of_its_instant() {
     let Some(reader) = Reader::of_program() else { return };
 
-    // “lunch?” reaches p1 and p2 at the same time.
+    // “lunch?” reaches p1 and p2 at the same time, and each answers with its clock.
     for (button, caption) in [
         ("#kill", "p2 is killed."),
         ("#pause", "p2 freezes"),
@@ -130,7 +130,7 @@ fn action_comes_before_the_rest_of_its_instant() {
         reader.open("#lesson=clocks&without=none");
         reader.step_to("p1 receives “lunch?”");
         reader.act(1, button, caption);
-        assert_eq!(reader.count("[aria-label='Drop “lunch?” from p3 to p2']"), 1, "{button}");
+        assert_eq!(reader.count("[aria-label^='Drop “clock” from p2']"), 0, "{button}");
 
         reader.click("#back");
         assert_contains(&reader.text("#caption"), "p1 receives “lunch?”");
