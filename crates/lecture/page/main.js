@@ -29,6 +29,8 @@ let selected = -1;
 /** Counts the requests for a run, so that a late answer does not replace a newer one. */
 let requests = 0;
 let addressTimer = 0;
+/** The script that the page has put into the editor. The editor follows the run until the reader changes that. */
+let unedited = "";
 
 /**
  * Shows the run of a link. If that fails, the previous run stays.
@@ -48,8 +50,7 @@ async function load(link, begin = (player) => goToLink(player, link)) {
 
   part("problem").hidden = true;
   document.title = `${show.lesson?.title ?? TITLES[show.topic]} · Roundelay`;
-  // This discards the edits. Until the reader types again, the editor follows the run.
-  editor.form?.reset();
+  editor.value = unedited;
   drawMenu(catalog, show, open);
   drawActions(show);
   begin(player);
@@ -136,7 +137,10 @@ function onRest() {
   const { show, step } = player;
 
   setText(part("transcript"), step.film.transcript);
-  editor.defaultValue = scriptOnScreen(show, step.film);
+  if (editor.value === unedited) {
+    editor.value = scriptOnScreen(show, step.film);
+    unedited = editor.value;
+  }
 
   // Browsers limit how often a page may change its address.
   clearTimeout(addressTimer);
