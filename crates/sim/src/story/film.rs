@@ -93,6 +93,7 @@ pub struct Frame {
 /// The state of a member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct State {
     /// The state of its process.
     pub process: Process,
