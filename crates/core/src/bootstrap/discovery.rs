@@ -16,7 +16,7 @@ use core::time::Duration;
 impl Bootstrap {
     /// Says yes to `start`, which leaves out `absent`. Any other walk is given up for good (V8).
     pub(super) fn say_yes(&mut self, start: Start, absent: u64, cx: &mut Cx<'_>) {
-        self.save_yes(start.run, cx);
+        self.save_yes(start, cx);
         self.abandon();
 
         // Answers to earlier questions are not fresh any more.

@@ -37,11 +37,11 @@ impl Bootstrap {
 
     fn check_yes(&self, start: Start) {
         assert!(usize::from(start.index) < self.ids.len(), "the starter is listed");
-        assert!(self.has_saved_yes || self.starts_alone(), "a yes is saved before it is sent");
 
         if start.index == self.me {
             assert!(!self.wants_start, "a start that is under way no longer waits");
         } else {
+            assert!(self.has_saved_yes, "a yes is saved before it is sent");
             assert!(!self.leaving, "a leaving node agrees to no other start");
         }
     }

@@ -100,15 +100,16 @@ impl Bootstrap {
 
     /// Saves the yes before it is sent (V8). The view that follows lists this instance, and the
     /// next instance with this disk has to know that.
-    pub(super) fn save_yes(&mut self, walk_id: u64, cx: &mut Cx<'_>) {
-        // A node that starts a group alone needs nobody's yes, and saves the view immediately.
-        if self.starts_alone() || self.has_saved_yes {
+    pub(super) fn save_yes(&mut self, start: Start, cx: &mut Cx<'_>) {
+        // Only the starter turns its walk into a view, and it saves that view first. So its own yes
+        // needs no record, which would only displace an earlier instance that a view may list.
+        if start.index == self.me || self.has_saved_yes {
             return;
         }
 
         self.has_saved_yes = true;
         let instances = instances_of(&self.earlier, self.config.life);
-        cx.save(Record::of_lives(walk_id, &self.config.name, instances));
+        cx.save(Record::of_lives(start.run, &self.config.name, instances));
     }
 
     /// Sends a refusal to the starter of a walk.
@@ -125,7 +126,7 @@ impl Bootstrap {
     }
 
     /// Whether this node lists only itself, in a group that others may join.
-    pub(super) fn starts_alone(&self) -> bool {
+    fn starts_alone(&self) -> bool {
         self.config.open && self.others.is_empty()
     }
 

@@ -6,8 +6,9 @@ mod outsiders;
 use super::*;
 use crate::{
     id::hash64,
-    protocol::Input,
+    protocol::{Effect, Input},
     testing::{Driver, Faults, Group, MS, id, instance_id, messages, name, view},
+    view::INSTANCES_MAX,
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec};
 
@@ -300,6 +301,30 @@ fn restarted_member_knows_leader() {
     p1.feed(&[Input::Start(saved), Input::LinkUp(id(2))]);
     let sent = receive(&mut p1, 2, Message::Ask { run: None, nonce: 5 });
     assert!(matches!(sent[..], [Message::Announce { founder: 1, .. }]), "{sent:?}");
+}
+
+/// p3 has agreed to a view. It then restarts again and again, and tries to start the group each time.
+#[test]
+fn own_starts_do_not_displace_a_saved_yes() {
+    let save = |effect| match effect {
+        Effect::Save(record) => Some(*record),
+        _ => None,
+    };
+    let walk = Input::Message { from: id(1), message: walk_to_p3(9, 100) };
+    let mut record =
+        Driver::of(instance(2, 3, 102)).handle(walk).into_iter().find_map(save).unwrap();
+    let agreed = record.lives[0];
+
+    for number in (200..).take(INSTANCES_MAX) {
+        let mut p3 = Driver::of(instance(2, 3, number));
+        p3.handle(Input::Start(Some(Box::new(record.clone().into()))));
+        p3.link_up(0..2);
+
+        record = p3.command(Command::Start).into_iter().find_map(save).unwrap_or(record);
+        assert_eq!(p3.machine.status().phase, Phase::Tentative);
+    }
+
+    assert!(record.lives.contains(&agreed));
 }
 
 /// Another instance of p3 waits to join, and p1 has forgotten the group.
