@@ -372,7 +372,11 @@ impl Fleet {
 
     pub(crate) fn fill_disk(&mut self, at: usize) {
         self.impair(at, "full disk", Impairment::FullDisk);
-        self.hosts[at].machine.disk().is_full = true;
+
+        let host = &mut self.hosts[at];
+        host.machine.disk().is_full = true;
+        // An agent that has printed nothing yet may still have to create its data directory.
+        host.may_fail |= host.printed.is_empty();
     }
 
     /// Allows the running agent to end with an error.
@@ -452,7 +456,8 @@ impl Fleet {
         {
             let last = host.printed.last();
             let misses_client = last.is_some_and(|line| line.contains("did not release its lock"));
-            let excuse = self.judge.if_observer_silent(name).filter(|_| misses_client);
+            let excuse = self.judge.if_observer_silent(name).or(self.judge.if_loss_ignored(name));
+            let excuse = excuse.filter(|_| misses_client);
             self.judge.fail_unless(excuse, format!("{name} has ended with {last:?}"));
         }
 

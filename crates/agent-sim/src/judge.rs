@@ -16,7 +16,7 @@ pub(crate) use excuse::Excuse;
 pub(crate) use fact::{Fact, Impairment};
 pub(crate) use outages::Silence;
 
-use crate::trace;
+use crate::{secs, trace};
 use members::Members;
 use outages::Connected;
 use std::{
@@ -145,6 +145,10 @@ impl Judge {
         self.members.borrow().names.contains(machine)
     }
 
+    pub(crate) fn member_count(&self) -> usize {
+        self.members.borrow().names.len()
+    }
+
     /// Whether every agent has to know of another one, because the only group has several members.
     pub(crate) fn has_several_members(&self) -> bool {
         self.members.borrow().names.len() > 1 && !self.has(Fact::Forgotten)
@@ -240,6 +244,12 @@ impl Judge {
         let is_heard = |it: &String| responsive.contains(it) && machines.are_linked(machine, it);
         let has_silent = observers.iter().any(|it| it != machine && !is_heard(it));
         has_silent.then_some(Excuse::SilentObserver)
+    }
+
+    /// Returns the excuse of an agent that stops, and whose own client has just ignored the loss of its lock.
+    pub(crate) fn if_loss_ignored(&self, machine: &str) -> Option<Excuse> {
+        let recently = trace::now().saturating_sub(secs(10));
+        self.has_hit(machine, recently, &[Fact::IgnoredLoss]).then_some(Excuse::StubbornHolder)
     }
 
     pub(crate) fn if_forgotten(&self) -> Option<Excuse> {

@@ -23,6 +23,8 @@ pub(crate) enum Excuse {
     AddedDuringPartition,
     /// A stop has ended with an error, because a silent observer has not released its ordinary lock.
     SilentObserver,
+    /// A stop has ended with an error, because a client has ignored the request to release its lock.
+    StubbornHolder,
 
     /// A holder has lost its lock, because the outage of its agent was longer than the one that the manual lets it survive.
     HolderCutOff,
@@ -34,6 +36,8 @@ pub(crate) enum Excuse {
     /// - Its own agent, that member or the majority has stalled until the first lease ran out.
     /// - Its agent was asked to stop while the lock still waited for a starved member.
     NotYetAHold,
+    /// A holder on a starved observer has lost its lock while the majority was starved, too.
+    ObserverAmongStalls,
     /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,
     /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
@@ -77,6 +81,8 @@ impl Excuse {
             Self::ViewHadShrunk
             | Self::AddedDuringPartition
             | Self::SilentObserver
+            | Self::StubbornHolder
+            | Self::ObserverAmongStalls
             | Self::RepeatedFailure
             | Self::CannotObserve
             | Self::IdsNeedKey

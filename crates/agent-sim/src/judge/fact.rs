@@ -22,6 +22,8 @@ pub(crate) enum Fact {
     /// A new view has left it out.
     Removed,
     Forced,
+    /// A client there has heard that its lock is lost, and keeps it on purpose.
+    IgnoredLoss,
     WarnedOfValues,
     WarnedOfPublished,
     /// Its agent has reported that ordered messages after this position may be lost.

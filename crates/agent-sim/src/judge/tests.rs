@@ -272,6 +272,17 @@ fn failed_stop_needs_a_silent_observer() {
 }
 
 #[test]
+fn ignored_loss_excuses_only_a_stop_on_its_machine_soon_afterwards() {
+    let judge = Judge::of_three();
+    judge.record("n0", Fact::IgnoredLoss);
+    assert_eq!(judge.if_loss_ignored("n0"), Some(Excuse::StubbornHolder));
+    assert_eq!(judge.if_loss_ignored("n1"), None);
+
+    trace::advance(secs(11));
+    assert_eq!(judge.if_loss_ignored("n0"), None);
+}
+
+#[test]
 fn outage_of_a_restart_begins_after_the_hand_over() {
     let judge = Judge::of_three();
     let began = trace::now();

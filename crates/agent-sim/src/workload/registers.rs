@@ -9,7 +9,12 @@ use super::{
     limited::Limited,
     user::{User, index_of},
 };
-use crate::{dice::Dice, fleet::Plant, judge::Judge, millis, secs, trace};
+use crate::{
+    dice::Dice,
+    fleet::Plant,
+    judge::{Fact, Judge},
+    millis, secs, trace,
+};
 use history::{Condition, History, Reply, Request, Stored, Verdict};
 use roundelay_client::{Client, Error, ErrorKind, Value};
 use std::{
@@ -80,6 +85,7 @@ impl Registers {
         self.fence.set(self.fence.get().max(guard.fence()));
 
         if user.dice.one_in(4) && timeout(user.dice.up_to(secs(8)), guard.lost()).await.is_ok() {
+            self.judge.record(&user.machine, Fact::IgnoredLoss);
             sleep(user.dice.up_to(secs(10))).await;
         }
 

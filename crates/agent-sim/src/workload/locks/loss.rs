@@ -33,6 +33,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (is_ordinary(judge, holder) && has_lost_member(judge, holder), Excuse::NotYetAHold),
         (began_in_stall(judge, holder), Excuse::NotYetAHold),
         (stopped_beside_stalls(judge, holder), Excuse::NotYetAHold),
+        (observes_among_stalls(judge, machine, last_renewal), Excuse::ObserverAmongStalls),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (began_on_slow_member(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
@@ -123,6 +124,16 @@ fn stopped_beside_stalls(judge: &Judge, holder: &Holder) -> bool {
     holder.request.ttl.is_none()
         && judge.since(*granted).iter().any(is_early_stop)
         && at_grant(judge, holder).iter().any(starves_member)
+}
+
+/// Whether a starved observer depends on a starved majority. A renewal then waits for a stall at each of its four steps.
+fn observes_among_stalls(judge: &Judge, machine: &str, since: Duration) -> bool {
+    let starved = judge.starved_since(since);
+    let starved_members = starved.iter().filter(|it| judge.is_member(it)).count();
+
+    !judge.is_member(machine)
+        && starved.iter().any(|it| it == machine)
+        && 2 * starved_members > judge.member_count()
 }
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {

@@ -228,6 +228,27 @@ fn stalls_alone_excuse_no_loss_of_a_hold() {
 }
 
 #[test]
+fn starved_observer_needs_a_starved_majority_for_an_excuse() {
+    let loss_on_observer = |starved: &[&str]| {
+        let locks = locks();
+        locks.judge.record("n3", Fact::Started);
+        let holder = locks.on_grant("n3", WRITER, 1, None);
+        trace::advance(secs(20));
+
+        for machine in starved {
+            locks.judge.record(machine, Fact::Impaired(Impairment::Starved));
+        }
+        trace::advance(secs(20));
+        locks.on_loss(&holder, "lost");
+        locks.judge
+    };
+
+    loss_on_observer(&["n0", "n1", "n3"]).expect_excuses(&[Excuse::ObserverAmongStalls]);
+    loss_on_observer(&["n0", "n3"]).expect_violation("lost");
+    loss_on_observer(&["n0", "n1"]).expect_violation("lost");
+}
+
+#[test]
 fn removal_excuses_a_holder_only_without_a_key() {
     let removal = [("n0", Fact::Removed)];
     loss_after(&[], &removal, false).expect_excuses(&[Excuse::CannotObserve]);
