@@ -10,8 +10,10 @@ use crate::{
     args::{Agent, DNS_PREFIX, is_file},
     server::entrance::Entrance,
 };
-use roundelay::{Name, StorageError, core::view::MEMBERS_MAX, host::net::Port, remembers_group};
-use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_loopback};
+use roundelay::{
+    Name, StorageError, core::view::MEMBERS_MAX, host::net::Port, other_owner, remembers_group,
+};
+use roundelay_client::address::{Address, DEFAULT_PORT, Host, is_localhost, is_loopback};
 use roundelay_program::{
     Usage,
     args::Format,
@@ -81,7 +83,13 @@ impl Source {
             return Err(Usage(text));
         }
 
-        let peers = Peers::read(Path::new(file), Some(name.as_str()))?;
+        // A line that can be read in two ways keeps the name that the data directory has.
+        let owner = args
+            .data_dir
+            .as_ref()
+            .filter(|_| args.name.is_none())
+            .and_then(|dir| other_owner(dir, &name));
+        let peers = Peers::read(Path::new(file), Some(owner.as_ref().unwrap_or(&name).as_str()))?;
         if args.name.is_none()
             && let Some(line) = identity::line_of_host(&peers, name.as_str())
         {
@@ -248,8 +256,8 @@ impl Listing {
         check_observer(args, reached)?;
 
         // All machines may have the same list. It never becomes empty, so it creates no group.
-        if targets.iter().any(|target| target != reached) {
-            targets.retain(|target| target != reached);
+        if targets.iter().any(|target| !is_same(target, reached)) {
+            targets.retain(|target| !is_same(target, reached));
         }
         targets.iter().try_for_each(|target| check(target, reached))?;
         Ok(Self { joins: texts(&targets), ..Self::new(own, Machines::Contacts(targets)) })
@@ -394,9 +402,17 @@ pub(super) fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
     })
 }
 
+/// Whether two addresses lead to one agent, whatever DNS says. The node reports any other name that leads to itself.
+fn is_same(one: &Address, other: &Address) -> bool {
+    let is_alias = |name: &Address, ip: &Address| {
+        name.host.to_string() == "localhost" && ip.ip().is_some_and(is_localhost)
+    };
+    one == other || (one.port == other.port && (is_alias(one, other) || is_alias(other, one)))
+}
+
 /// Refuses a `--join` target that is this agent, or that could not reach it at `own`.
 fn check(target: &Address, own: &Address) -> Result<(), Usage> {
-    if target == own {
+    if is_same(target, own) {
         return Err(Usage(format!(
             "--join: {target} is this agent itself; use the address of another member, or omit --join on the \
              first agent of a new group; a second agent on this machine needs its own port: --listen 127.0.0.1:7465"

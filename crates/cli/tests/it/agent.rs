@@ -486,6 +486,38 @@ fn group_key_is_required() {
 }
 
 #[test]
+fn agent_with_a_key_advises_it_for_one_without() {
+    let mut group = Group::new(2);
+    group.dir.run("key generate").ok();
+    group.start(0, "");
+    group.wait_view();
+
+    let line = format!(
+        "agent --name web2 --group-key group.key --listen {} --join {}",
+        group.address(1),
+        group.address(0)
+    );
+    let advice = group.dir.start(&line).wait_text("does not speak TLS");
+    assert!(advice.contains("give both the same key"), "{advice}");
+}
+
+#[test]
+fn agent_that_joins_itself_says_so() {
+    let group = Group::new(1);
+    let port = group.ports[0];
+
+    for (listen, join) in [("127.0.0.1", "localhost"), ("localhost", "127.0.0.1")] {
+        let line = format!("agent --name web1 --listen {listen}:{port} --join {join}:{port}");
+        group.dir.run(&line).is_refused(&format!("{join}:{port} is this agent itself"));
+    }
+
+    // Only a connection shows where this address leads.
+    let line = format!("agent --name web1 --listen 127.0.0.1:{port} --join 127.0.0.1:{port}");
+    let mut agent = group.dir.start(&format!("{line} --advertise 127.0.0.2:{port}"));
+    agent.wait_text("the address of this node itself; to join a group, name one of its members");
+}
+
+#[test]
 fn missing_agent_is_explained() {
     let remedy = "start one with `roundelay agent --name NAME`";
     for line in ["lock a -- true", "members"] {

@@ -365,7 +365,10 @@ pub(super) enum DialError {
     #[error("{}", HandshakeError::NoTls)]
     NoTls,
     /// A loopback address answers in another protocol, and no node answers at another one.
-    #[error("{0}; if an agent runs there, use the address that it prints after \"listens on\"")]
+    #[error(
+        "{0}; if {agent} runs there, use the address that it prints after \"listens on\"",
+        agent = if matches!(**.0, Self::NoTls) { "an agent with that key" } else { "an agent" }
+    )]
     AtLoopback(Box<Self>),
     #[error("it refused the connection: {0}")]
     Refused(String),

@@ -57,7 +57,9 @@ pub(super) enum HandshakeError {
     #[error("{0}")]
     Rejected(String),
     /// The other side has answered in another protocol.
-    #[error("it does not speak TLS, so it is another program, or a node without a key")]
+    #[error(
+        "it does not speak TLS, so it is another program, or a node without a key; give both the same key"
+    )]
     NoTls,
     /// A certificate is not valid at the time of the other side.
     #[error("{0}; compare the clocks of the two machines")]

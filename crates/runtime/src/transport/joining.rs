@@ -67,6 +67,9 @@ impl Connector {
                     Attempt::Failed => continue,
                     Attempt::Myself => {
                         addresses.retain(|other| other != address);
+                        if addresses.is_empty() && self.me.admission.needs_group() {
+                            self.report(LinkEvent::Log(only_myself(address))).await;
+                        }
                         continue;
                     }
                     Attempt::Found => {}
@@ -152,6 +155,13 @@ impl Connector {
             format!("waiting to join through {address}: {reason}")
         }
     }
+}
+
+fn only_myself(address: &str) -> String {
+    format!(
+        "nobody to join at {address}: {}; to join a group, name one of its members",
+        DialError::Myself
+    )
 }
 
 /// Returns the addresses of a long list in a random order, so that a fleet does not join through one machine.
