@@ -7,14 +7,12 @@
 mod linux;
 mod portable;
 
-use roundelay::file;
 use roundelay_program::output::blocking;
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use std::{
-    env,
-    fs::{self, File},
+    fs::File,
     io::{self, Write as _},
-    process::{self, Command},
+    process::Command,
 };
 
 /// A running process.
@@ -66,7 +64,7 @@ pub(crate) fn processes() -> &'static dyn Processes {
     #[cfg(target_os = "linux")]
     {
         static IS_PORTABLE: std::sync::LazyLock<bool> =
-            std::sync::LazyLock::new(|| env::var_os("_ROUNDELAY_PORTABLE").is_some());
+            std::sync::LazyLock::new(|| std::env::var_os("_ROUNDELAY_PORTABLE").is_some());
         if !*IS_PORTABLE {
             return &linux::Linux;
         }
@@ -96,17 +94,16 @@ pub(crate) fn set_process_name(name: &std::ffi::CStr) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a private file without a name.
+/// Creates a private file without a name. It is in memory, so a container needs no writable directory.
+#[cfg(target_os = "linux")]
 pub(crate) fn anonymous_file() -> io::Result<File> {
-    #[cfg(target_os = "linux")]
-    if let Ok(file) = rustix::fs::memfd_create("message", rustix::fs::MemfdFlags::CLOEXEC) {
-        return Ok(file.into());
-    }
+    Ok(rustix::fs::memfd_create("message", rustix::fs::MemfdFlags::CLOEXEC)?.into())
+}
 
-    let path = env::temp_dir().join(format!("roundelay-message-{}", process::id()));
-    let file = file::options().read(true).create_new(true).open(&path)?;
-    fs::remove_file(path)?;
-    Ok(file)
+/// Creates a private file without a name.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn anonymous_file() -> io::Result<File> {
+    tempfile::tempfile()
 }
 
 /// Waits for a slow reader, even if another process has made the stream non-blocking.

@@ -9,8 +9,7 @@ use std::{env, fs, path::Path};
 #[test]
 fn generated_code_is_fresh() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("proto-{}", std::process::id()));
-    fs::create_dir_all(&out).unwrap();
+    let out = tempfile::tempdir().unwrap();
     let descriptors =
         protox::compile([root.join("proto/client.proto")], [root.join("proto")]).unwrap();
     let encoded = descriptors.encode_to_vec();
@@ -19,11 +18,10 @@ fn generated_code_is_fresh() {
         .codec_path("super::super::Codec")
         .build_transport(false)
         .emit_rerun_if_changed(false)
-        .out_dir(&out)
+        .out_dir(out.path())
         .compile_fds(descriptors)
         .unwrap();
-    let fresh = fs::read_to_string(out.join("roundelay.client.v1.rs")).unwrap();
-    fs::remove_dir_all(&out).unwrap();
+    let fresh = fs::read_to_string(out.path().join("roundelay.client.v1.rs")).unwrap();
 
     for (extension, fresh) in [("rs", fresh.into_bytes()), ("bin", encoded)] {
         let path = root.join(format!("src/generated/roundelay.client.v1.{extension}"));

@@ -9,7 +9,7 @@ pub mod node;
 mod report;
 mod tour;
 
-use crate::{args::demo::Demo, machine::TempDir, node_name, web};
+use crate::{args::demo::Demo, machine, node_name, web};
 use anyhow::{Context, anyhow, bail};
 use check::{Grants, Order, Rumors};
 use children::{Children, Event};
@@ -55,8 +55,8 @@ pub async fn run(
         let text = format!("--tour needs at least {} agents; raise --nodes", tour::NODES_MIN);
         return Err(Usage(text).into());
     }
-    let scratch = TempDir::new("demo")?;
-    let dir = &scratch.0;
+    let scratch = machine::temp_dir("demo")?;
+    let dir = scratch.path();
     let ledger = UnixDatagram::bind(node::ledger(dir)).context("cannot create a socket")?;
     fs::write(node::counter(dir), "0 0").context("cannot write the counter")?;
     let limit = args.duration.or((!at_terminal && !args.tour).then_some(BATCH_DURATION));

@@ -6,14 +6,13 @@ use rustix::{
     time::{ClockId, clock_gettime},
 };
 use std::{
-    fs,
-    hash::{BuildHasher, RandomState},
+    fs::Permissions,
     io,
     net::{Ipv4Addr, TcpListener, TcpStream},
-    os::unix::fs::DirBuilderExt as _,
-    path::PathBuf,
+    os::unix::fs::PermissionsExt as _,
     time::Duration,
 };
+use tempfile::TempDir;
 
 /// The machine's monotonic clock in nanoseconds. All processes and network namespaces share it.
 pub(crate) fn now_ns() -> u64 {
@@ -26,24 +25,13 @@ pub(crate) fn cpu_time() -> Duration {
     clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
-/// A temporary directory that only this user can access. It is deleted with this value.
-pub(crate) struct TempDir(pub(crate) PathBuf);
-
-impl TempDir {
-    pub(crate) fn new(prefix: &str) -> anyhow::Result<Self> {
-        let random = RandomState::new().hash_one(std::process::id());
-        let path = std::env::temp_dir().join(format!("roundelay-{prefix}-{random:016x}"));
-        let created = fs::DirBuilder::new().mode(0o700).create(&path);
-        created.with_context(|| format!("cannot write {}", path.display()))?;
-        Ok(Self(path))
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        // Leftovers are harmless: nothing uses them any more, and the system removes them.
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// Creates a temporary directory that only this user can access.
+pub(crate) fn temp_dir(purpose: &str) -> anyhow::Result<TempDir> {
+    tempfile::Builder::new()
+        .prefix(&format!("roundelay-{purpose}-"))
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir()
+        .context("cannot create a temporary directory; check TMPDIR")
 }
 
 /// Raises the limit of open files. If it stays too low, opening a connection reports that.

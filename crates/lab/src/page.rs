@@ -105,16 +105,9 @@ impl Page {
 /// The command line of this process, as typed in a shell.
 fn command_line() -> String {
     let arguments = std::env::args_os().skip(1);
-    arguments.fold("roundelay".into(), |line, word| line + " " + &quoted(&word.to_string_lossy()))
-}
-
-/// Quotes an argument for the shell if necessary.
-fn quoted(argument: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "-_=+,./:%@^".contains(c);
-    if !argument.is_empty() && argument.chars().all(plain) {
-        return argument.into();
-    }
-    format!("'{}'", argument.replace('\'', r"'\''"))
+    arguments.fold("roundelay".into(), |line, word| {
+        line + " " + &output::shell_word(&word.to_string_lossy())
+    })
 }
 
 /// A line of a chart.
@@ -280,16 +273,6 @@ pub(crate) fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn arguments_are_quoted() {
-        for plain in ["--for", "10s", "0..100", "tree,flood", "50%"] {
-            assert_eq!(quoted(plain), plain);
-        }
-        assert_eq!(quoted("p50<40us"), "'p50<40us'");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
-        assert_eq!(quoted(""), "''");
-    }
 
     #[test]
     fn axes_end_at_round_numbers() {

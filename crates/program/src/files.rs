@@ -1,21 +1,23 @@
-//! Files that list nodes, such as `machines.txt` or `peers.json`. The format is detected.
+//! Files that list nodes, such as `machines.txt` or `peers.json`. Their content decides how they are read.
 
 mod columns;
 #[cfg(test)]
 mod fuzz;
+mod header;
 mod json;
 mod lines;
-mod repair;
+mod rows;
 
 use crate::Usage;
+use encoding_rs::UTF_8;
 use roundelay::{Name, core::view::MEMBERS_MAX};
-use roundelay_client::address::{Address, DEFAULT_PORT};
+use roundelay_client::address::{Address, DEFAULT_PORT, is_url, parse_port};
 use std::{
     borrow::Cow,
     collections::HashMap,
     fs::File,
     io::{self, Read as _},
-    net::Ipv6Addr,
+    net::{IpAddr, Ipv6Addr},
     path::Path,
 };
 
@@ -110,23 +112,33 @@ impl Peers {
             return Ok(());
         }
         Err(Usage(format!(
-            "{file} has {count} entries, but a group can have at most {MEMBERS_MAX} members; remove some lines"
+            "{file} has {count} entries, but a group can have at most {MEMBERS_MAX}; remove some lines"
         )))
     }
 }
 
 /// The nodes that a text lists: as JSON, or one per line.
 fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
-    let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
-    let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
+    let start = content(text).lines().next().unwrap_or_default();
     if is_json(start) { json::parse(text) } else { lines::parse(text, own) }
+}
+
+/// The text without the empty lines and the comments at its beginning and its end.
+fn content(text: &str) -> &str {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line));
+    let mut places = lines.filter_map(|line| text.substr_range(line));
+
+    let Some(first) = places.next() else { return &text[..0] };
+    &text[first.start..places.next_back().map_or(first.end, |last| last.end)]
 }
 
 /// Whether a text with this first line is JSON. An IPv6 address also begins with a bracket.
 fn is_json(start: &str) -> bool {
     let in_brackets = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
     let is_ipv6 = in_brackets.is_some_and(|inner| inner.parse::<Ipv6Addr>().is_ok());
-    start.starts_with(['{', '[']) && !is_ipv6 && !lines::is_legacy_node(start)
+    (start.starts_with(['{', '[']) || start.starts_with("/*"))
+        && !is_ipv6
+        && !lines::is_legacy_node(start)
 }
 
 /// Whether a line is a comment, or a code fence that was copied from a page.
@@ -155,60 +167,64 @@ fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The text of a file, without a byte order mark. Windows also saves UTF-16.
+/// The text of a file: UTF-8, or the encoding that its byte order mark names.
 fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
-    let refused = |reason| ParseError { line: 1, column: 1, reason };
     if bytes.len() > FILE_BYTES_MAX {
-        return Err(refused(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+        return Err(ParseError::at(
+            "",
+            0,
+            format!("the file is larger than {FILE_BYTES_MAX} bytes"),
+        ));
     }
 
-    let utf16: Option<fn([u8; 2]) -> u16> = match bytes {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
-    };
-    if let Some(unit) = utf16 {
-        let units = bytes[2..].chunks(2).map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)]));
-        let text: Result<String, _> = char::decode_utf16(units).collect();
-        let damaged = |_| refused("the file is damaged UTF-16; save it as UTF-8".into());
-        return text.map(Cow::Owned).map_err(damaged);
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    if is_malformed {
+        let at = text.find(char::REPLACEMENT_CHARACTER).unwrap_or_default();
+        let reason = format!("this is not {}; save the file as UTF-8", encoding.name());
+        return Err(ParseError::at(&text, at, reason));
     }
-
-    let text = std::str::from_utf8(bytes).map_err(|error| {
-        let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
-        ParseError::at(&valid, valid.len(), "this is not UTF-8; save the file as UTF-8")
-    })?;
-    Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
+    Ok(text)
 }
 
-/// A parsed node, with the parts of the text that give its name and its address.
-struct Entry<'a> {
+/// Parses a port. Spreadsheets may write it as `7001.0`.
+fn port(text: &str) -> Result<u16, String> {
+    parse_port(text.strip_suffix(".0").unwrap_or(text))
+}
+
+/// Whether one of the words is an address or a port, and so neither a label nor a remark.
+fn has_value(words: &[&str]) -> bool {
+    words.iter().any(|word| is_address(word) || port(word).is_ok())
+}
+
+/// Whether this can only be an address: an IP address, a URL, or `host:port`.
+fn is_address(text: &str) -> bool {
+    let is_ip = text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    is_ip || is_url(text) || Address::is_complete(text)
+}
+
+/// A parsed node, with the places of its name and its address. A place is a part of the text, or a byte offset.
+struct Entry<Place> {
     peer: Peer,
-    name_at: &'a str,
-    address_at: &'a str,
+    name_at: Place,
+    address_at: Place,
 }
 
-/// An error in a part of the text.
-struct Mistake<'a> {
-    part: &'a str,
+/// An error at a place in the text.
+struct Mistake<Place> {
+    at: Place,
     reason: String,
 }
 
-type Parsed<'a, T> = Result<T, Mistake<'a>>;
+type Parsed<T, Place> = Result<T, Mistake<Place>>;
 
-impl<'a> Mistake<'a> {
-    fn new(part: &'a str, reason: impl Into<String>) -> Self {
-        Self { part, reason: reason.into() }
-    }
-
-    /// The byte offset in `text`, which the part must borrow from.
-    fn offset(&self, text: &str) -> usize {
-        self.part.as_ptr() as usize - text.as_ptr() as usize
+impl<Place> Mistake<Place> {
+    fn new(at: Place, reason: impl Into<String>) -> Self {
+        Self { at, reason: reason.into() }
     }
 }
 
 /// Returns the peers, unless two of them have the same name or address.
-fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
+fn without_duplicates<Place>(entries: Vec<Entry<Place>>) -> Parsed<Vec<Peer>, Place> {
     let mut peers: Vec<Peer> = Vec::new();
     let mut by_name = HashMap::new();
     let mut by_address = HashMap::new();
@@ -276,7 +292,8 @@ mod tests {
     fn format_is_detected() {
         for file in [
             "// a ring\np1 ::1 7001",
-            "```json\n{\"p1\": \"[::1]:7001\"}\n```",
+            "# a ring\n```json\n{\"p1\": \"[::1]:7001\"}\n```",
+            "/* a ring */ {\"p1\": \"[::1]:7001\"}",
             "\n {'p1': '[::1]:7001'}",
             "[[\"p1\", \"::1\", 7001]]",
         ] {

@@ -3,6 +3,7 @@
 pub use roundelay_client::text::{first_names, grouped};
 
 use serde::{Serialize, Serializer};
+use shlex::Quoter;
 use std::fmt::{self, Write as _};
 
 /// Escapes the characters that could move the cursor, or change the colors or the text direction.
@@ -114,10 +115,8 @@ pub fn exactly(mut ms: u64) -> String {
 
 /// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
 pub fn shell_word(word: &str) -> String {
-    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    let quoted = Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a forbidden NUL is an error").into_owned()
 }
 
 /// Appends a text, and lets `replace` append a substitute for each unsafe character.
@@ -158,6 +157,15 @@ mod tests {
         );
         assert_eq!(escape("Grüße, 世界 🎵"), "Grüße, 世界 🎵");
         assert_eq!(escape_lines("a\nb\x07"), "a\nb\\u{7}");
+    }
+
+    #[test]
+    fn shell_reads_a_quoted_word_unchanged() {
+        for word in ["", "web1:7464", "a b", "it's $HOME", "\"`id`\\", "*", "~", "#a", "büro!"] {
+            let script = format!("set -- {}; printf '%s:%s' $# \"$1\"", shell_word(word));
+            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8(output.stdout).unwrap(), format!("1:{word}"));
+        }
     }
 
     #[test]

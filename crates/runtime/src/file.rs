@@ -40,11 +40,6 @@ impl Staged {
         Self::write(&mut create(&temporary)?, temporary, path, content)
     }
 
-    /// Like [`Staged::private`], but the umask decides who can read the file.
-    pub fn shared(temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
-        Self::write(&mut File::create(&temporary)?, temporary, path, content)
-    }
-
     /// Gives the file its final name. After a crash, that name has either the old or the new content.
     pub fn commit(mut self) -> io::Result<()> {
         if let Some(temporary) = &self.temporary {

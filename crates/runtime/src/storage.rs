@@ -15,6 +15,8 @@ mod backend;
 mod batch_writer;
 mod checksum;
 pub(crate) mod dir_check;
+#[cfg_attr(not(feature = "disk"), path = "disabled/encoding.rs")]
+mod encoding;
 mod envelope;
 pub(crate) mod holds;
 pub(crate) mod jobs;

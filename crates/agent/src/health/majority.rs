@@ -375,5 +375,6 @@ impl Evidence<'_> {
 /// The command that declares a list of members dead.
 fn force_command(names: &str) -> String {
     let separator = if names.starts_with('-') { '=' } else { ' ' };
-    format!("roundelay force --dead{separator}{}", shell_word(names))
+    let words: Vec<String> = names.split(',').map(shell_word).collect();
+    format!("roundelay force --dead{separator}{}", words.join(","))
 }

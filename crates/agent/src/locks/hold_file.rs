@@ -154,22 +154,21 @@ fn read(path: &Path) -> Content {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{env, process};
 
     const HELD: State = State::Held { request: 1, fence: 2 };
     const ABANDONED: State = State::Abandoned { further: 3 };
 
     #[tokio::test]
     async fn only_a_boot_of_the_same_machine_ends_its_commands() {
-        let dir = env::temp_dir().join(format!("roundelay-hold-file-{}", process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
         let boot = |machine: &str, id: &str| Some(Boot { machine: machine.into(), id: id.into() });
         let states = |boot: Option<Boot>| -> Vec<State> {
             let records = read(&dir.join(LOCAL_HOLDS)).records_for(boot.as_ref());
             records.values().map(|record| record.state).collect()
         };
 
-        let file = HoldFile::open(Some(&dir), boot("web1", "first"));
+        let file = HoldFile::open(Some(dir), boot("web1", "first"));
         for (id, state) in [(1, HELD), (2, ABANDONED), (2, HELD)] {
             file.holds.advance(HoldId(id), "backup", state);
         }
@@ -182,6 +181,5 @@ mod tests {
 
         fs::write(dir.join(LOCAL_HOLDS), "{").unwrap();
         assert_eq!(states(boot("web1", "second")), []);
-        fs::remove_dir_all(dir).unwrap();
     }
 }

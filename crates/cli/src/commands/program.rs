@@ -1,8 +1,8 @@
 //! Looks for a program that a command runs.
 
 use roundelay_program::output::shell_word;
-use rustix::fs::{Access, access};
 use std::{env, ffi::OsString, path::Path};
+use which::which_in;
 
 /// The advice for an executable file that the system cannot start.
 pub(super) const CHECK_INTERPRETER: &str = "check the file and its #! line";
@@ -21,14 +21,8 @@ pub(super) fn is_found(program: &Path) -> bool {
 
 /// Like [`is_found`], for a command that may get another `PATH` than this process has.
 pub(super) fn is_found_in(program: &Path, dirs: Option<&str>) -> bool {
-    let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
-    if !is_name(program) {
-        return is_executable(program);
-    }
-
     let dirs = dirs.map(OsString::from).or_else(|| env::var_os("PATH"));
-    let dirs = dirs.unwrap_or_else(|| DEFAULT_PATH.into());
-    env::split_paths(&dirs).any(|dir| is_executable(&dir.join(program)))
+    which_in(program, Some(dirs.unwrap_or_else(|| DEFAULT_PATH.into())), ".").is_ok()
 }
 
 /// Returns the advice for a command that is one string with the syntax of a shell, and names no file.

@@ -198,19 +198,17 @@ mod tests {
 
     #[test]
     fn exited_thread_hides_no_children() {
-        let tasks = std::env::temp_dir().join(format!("roundelay-tasks-{}", process::id()));
+        let tasks = tempfile::tempdir().unwrap();
         // Every other thread has no list, so that one of them comes early in any order.
         for thread in 1..=40 {
-            let dir = tasks.join(thread.to_string());
+            let dir = tasks.path().join(thread.to_string());
             fs::create_dir_all(&dir).unwrap();
             if thread % 2 == 0 {
                 fs::write(dir.join("children"), format!("{thread} ")).unwrap();
             }
         }
 
-        let children = children_in(&tasks);
-        fs::remove_dir_all(tasks).unwrap();
-        assert_eq!(children.len(), 20);
+        assert_eq!(children_in(tasks.path()).len(), 20);
     }
 
     /// Checks both ways to find them: the kernel's lists of children, and the process table.

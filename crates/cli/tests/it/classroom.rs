@@ -2,7 +2,8 @@
 //! killed. The tests read the sentences that the students read.
 
 use crate::harness::{
-    Dir, PROGRAM, Process, all_join, assert_contains, end_all, free_ports, is_available, retry,
+    Dir, PROGRAM, Process, all_join, assert_contains, end_all, free_ports, is_available, quoted,
+    retry,
     terminal::{Terminal, has_terminal, shown},
     wait_until,
 };
@@ -151,10 +152,10 @@ fn calculator_serves_a_second_ring() {
     let mut server = dir.start_other("python3", &format!("calculator.py serve {port}"));
     server.wait_text("listens");
 
-    let programs = Path::new(PROGRAM).parent().unwrap().display();
+    let programs = quoted(Path::new(PROGRAM).parent().unwrap());
     let line = format!("calculator.py use {port} 2 --name p1 --next p1");
     for _ in 0..2 {
-        let answers = dir.shell(&format!("PATH='{programs}':$PATH python3 {line}"));
+        let answers = dir.shell(&format!("PATH={programs}:$PATH python3 {line}"));
         assert!(answers.contains("fencing token 2: ") && !answers.contains("refused"), "{answers}");
 
         let threads = format!("/proc/{}/task", server.id());

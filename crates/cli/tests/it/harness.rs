@@ -28,7 +28,7 @@ mod starvation;
 pub(crate) mod terminal;
 pub(crate) mod web;
 
-pub(crate) use dir::{Dir, IN_MEMORY, PROGRAM};
+pub(crate) use dir::{Dir, IN_MEMORY, PROGRAM, quoted};
 pub(crate) use group::Group;
 pub(crate) use ports::free_ports;
 pub(crate) use process::*;

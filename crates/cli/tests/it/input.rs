@@ -41,7 +41,11 @@ fn malformed_peers_files_are_explained() {
     let dir = Dir::new();
     for (text, reason) in [
         ("", "peers.json:1:1: the file lists no addresses"),
-        ("{\n\"p1\": \"h:1\",\n", "peers.json:3:1: this is not JSON"),
+        ("{\n\"p1\": \"h:1\",\n", "peers.json:1:1: this is not JSON: unterminated object"),
+        (
+            "{\"p1\": “h:1”}",
+            "peers.json:1:8: this is not JSON: unexpected token; quotes are straight",
+        ),
         ("7", "peers.json:1:2: the host of 7 is missing"),
         ("[]", "peers.json:1:1: the file lists no addresses"),
         ("[{\"name\":\"p1\",\"host\":\"h\"}]", "peers.json:1:2: \"port\" is missing"),
@@ -79,7 +83,7 @@ fn all_programs_read_all_formats() {
         ("127.0.0.1:7101\n127.0.0.1:7102\n", "127.0.0.1:7101, 127.0.0.1:7102"),
         (r#"[{"id": "n1", "addr": "h:1"}, {"id": "n2", "addr": "h:2"}]"#, "n1, n2"),
         (r#"{"peers": [{"Name": "n1", "ip": "::1", "port": "1", "role": "x"}]}"#, "n1"),
-        ("{“n1”: “127.0.0.1:7101”,\n “n2”: “127.0.0.1:7102”,}", "n1, n2"),
+        ("// ours\n{'n1': '127.0.0.1:7101', /* last */\n n2: '127.0.0.1:7102',}", "n1, n2"),
     ] {
         for file in ["machines.txt", "peers.json"] {
             dir.write(file, text);

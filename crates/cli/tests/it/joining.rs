@@ -1,7 +1,7 @@
 //! Agents that join a group through the address of any member. Each has a loopback address that
 //! stands for a machine.
 
-use crate::harness::{Group, PROGRAM, Process, all_exit, end_all, free_ports, ms};
+use crate::harness::{Group, PROGRAM, Process, all_exit, end_all, free_ports, ms, quoted};
 use std::path::Path;
 
 const README: &str = include_str!("../../../../README.md");
@@ -60,9 +60,9 @@ fn three_machines_form_a_group() {
     group.dir.write("backup.sh", "#!/bin/sh\necho $ROUNDELAY_FENCE >> backups\n");
     group.dir.shell("chmod +x backup.sh");
     let lock = lines("roundelay lock nightly -- ").next().unwrap();
-    let programs = Path::new(PROGRAM).parent().unwrap().display();
+    let programs = quoted(Path::new(PROGRAM).parent().unwrap());
     for agent in [0, 1, 2].map(|machine| group.address(machine)) {
-        group.dir.shell(&format!("PATH='{programs}':$PATH ROUNDELAY_AGENT={agent} {lock}"));
+        group.dir.shell(&format!("PATH={programs}:$PATH ROUNDELAY_AGENT={agent} {lock}"));
     }
     let fences: Vec<u64> =
         group.dir.read("backups").lines().map(|it| it.parse().unwrap()).collect();

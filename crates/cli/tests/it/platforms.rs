@@ -1,6 +1,6 @@
 //! What differs between systems: the search for a command's processes, and agents for another processor.
 
-use crate::harness::{Group, PROGRAM, Process, is_alive, is_available, signal, wait_until};
+use crate::harness::{Group, PROGRAM, Process, is_alive, is_available, quoted, signal, wait_until};
 use std::{env, os::unix::process::CommandExt as _};
 
 /// Each script prints the id of a process that would outlive it.
@@ -116,8 +116,8 @@ fn arm64_agent_forms_a_group_with_native_ones() {
     group.dir.run("key generate").ok();
     let flags = "--data-dir $NAME --durable --group-key group.key";
 
-    let program = env::var("ARM64_PROGRAM").expect("`make test-arm64` sets ARM64_PROGRAM");
-    group.dir.write("emulated", format!("#!/bin/sh\nexec qemu-aarch64 '{program}' \"$@\"\n"));
+    let program = quoted(env::var("ARM64_PROGRAM").expect("`make test-arm64` sets ARM64_PROGRAM"));
+    group.dir.write("emulated", format!("#!/bin/sh\nexec qemu-aarch64 {program} \"$@\"\n"));
     group.dir.shell("chmod +x emulated");
 
     group.join(0, flags);

@@ -395,19 +395,16 @@ fn check_expanded(dir: &Path) -> Result<(), Misconfigured> {
 mod tests {
     use super::*;
     use crate::{
-        api::{
-            cursor::{Cursor, version_bytes},
-            random_id,
-        },
+        api::cursor::{Cursor, version_bytes},
         history::{Fingerprint, Group, OrderPosition},
     };
     use roundelay_fuzz::check;
-    use std::{env, path::Component};
+    use std::path::Component;
 
     #[test]
     fn journal_survives_a_crash_and_ends_with_its_subscriber() {
-        let dir = env::temp_dir().join(format!("roundelay-place-{}", random_id()));
-        let open = || Place::open(Some(&dir), "web1", "app", "subscribe").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let open = || Place::open(Some(dir.path()), "web1", "app", "subscribe").unwrap();
         let save = |place: &mut Place, topics: std::ops::Range<u32>, removed| {
             for topic in topics.map(|it| it.to_string()) {
                 place.finish(&v1::Rumor {
@@ -440,13 +437,12 @@ mod tests {
 
         fs::write(&path, [&content, &b" "[..]].concat()).unwrap();
         assert_eq!(count(&open()), 500, "another version has written the place");
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn agent_whose_progress_was_taken_over_does_not_start_anew() {
-        let dir = env::temp_dir().join(format!("roundelay-place-{}", random_id()));
-        let open = |agent, subject| Place::open(Some(&dir), agent, "app", subject).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let open = |agent, subject| Place::open(Some(dir.path()), agent, "app", subject).unwrap();
         let position = Position::Cursor(Cursor::default().encode());
 
         for (agent, subject) in [("web1", "subscribe"), ("web2", "subscribe 'other'")] {
@@ -462,7 +458,6 @@ mod tests {
 
         assert_eq!(open("web3", "subscribe").saved, Some(position));
         assert!(open("web1", "subscribe").unless_moved().is_err());
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]

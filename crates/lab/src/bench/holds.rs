@@ -5,11 +5,7 @@ use super::{
     finish, per, result_of,
     table::{Table, number},
 };
-use crate::{
-    args::bench::BenchHolds,
-    machine::{self, TempDir},
-    os,
-};
+use crate::{args::bench::BenchHolds, machine, os};
 use anyhow::{Context as _, anyhow, bail};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::select_all, stream};
 use roundelay::roles::SIZE_DEFAULT;
@@ -34,11 +30,11 @@ pub(super) async fn run(args: BenchHolds) -> anyhow::Result<ExitCode> {
     let members = usize::from(nodes);
     let addresses = machine::free_addresses(members + usize::from(observers))?;
     // Declared before the agents, so that it is removed after they have ended.
-    let dir = TempDir::new("roundelay-bench")?;
+    let dir = machine::temp_dir("bench")?;
 
     let mut agents = Vec::new();
     for index in 0..addresses.len() {
-        let data_dir = format!("--data-dir={}", dir.0.join(index.to_string()).display());
+        let data_dir = format!("--data-dir={}", dir.path().join(index.to_string()).display());
         let flags: &[&str] = if index < members { &[&data_dir] } else { &["--observer"] };
         let (agent, mut calls) =
             in_time("the start of an agent", Box::pin(start(&addresses, index, flags))).await??;

@@ -7,8 +7,7 @@ use super::{
 use crate::{
     args::bench::{Members, ReportArgs},
     json::Object,
-    machine::{self, TempDir},
-    node_name, os,
+    machine, node_name, os,
 };
 use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
@@ -22,6 +21,7 @@ use std::{
     process::{ExitCode, Stdio},
     slice, thread,
 };
+use tempfile::TempDir;
 use tokio::{process::Command, runtime, sync::oneshot};
 
 /// Runs the whole group, or with `--node` a single member, and prints the result.
@@ -60,8 +60,8 @@ pub(super) async fn run<B: Benchmark>(
 
 /// Creates a group key for one run. It is deleted with its directory.
 pub(super) fn temporary_key() -> anyhow::Result<(Security, TempDir)> {
-    let dir = TempDir::new("bench")?;
-    let path = dir.0.join("group.key");
+    let dir = machine::temp_dir("bench")?;
+    let path = dir.path().join("group.key");
     let key = Credentials::new_group_key()?;
     file::replace(&path, key.as_bytes())
         .with_context(|| format!("cannot write {}", path.display()))?;

@@ -8,7 +8,7 @@ use super::report::DemoReport;
 use crate::{STOPPED, args::demo::DemoNode};
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
-use roundelay::{LockName, Node, file::Staged};
+use roundelay::{LockName, Node};
 use roundelay_agent::{AgentState, hosted};
 use roundelay_client::{Client, Guard, api::v1, connection::Agent};
 use roundelay_program::{
@@ -19,6 +19,7 @@ use roundelay_program::{
     output::{Message, Report},
 };
 use std::{
+    fs,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -26,6 +27,7 @@ use std::{
     },
     time::Duration,
 };
+use tempfile::NamedTempFile;
 use tokio::{
     net::UnixDatagram,
     sync::{oneshot, watch},
@@ -277,14 +279,13 @@ impl Worker {
         }
 
         // Replaces the file atomically, because this process may be killed at any moment.
-        let temporary = path.with_extension(self.node.name().as_str());
-        let content = format!("{} {fence}", value + 1);
-        let staged = Staged::shared(temporary, &path, content.as_bytes()).context(UNWRITABLE)?;
+        let staged = NamedTempFile::new_in(&self.dir).context(UNWRITABLE)?;
+        fs::write(&staged, format!("{} {fence}", value + 1)).context(UNWRITABLE)?;
         // A slow disk may have taken longer than the lease.
         if guard.check().is_err() {
             return Ok(None);
         }
-        staged.commit().context(UNWRITABLE)?;
+        staged.persist(path).context(UNWRITABLE)?;
         Ok(Some(value + 1))
     }
 

@@ -70,12 +70,13 @@ fn full_path(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{fs, process};
+    use std::fs;
 
     #[test]
     fn doubtful_paths_are_refused_unless_they_exist() {
-        let dir = env::temp_dir().join(format!("roundelay-paths-{}", process::id()));
-        let check = |text| check_path(Path::new(text), &dir);
+        let dir = tempfile::tempdir().unwrap();
+        let base = dir.path().join("base");
+        let check = |text| check_path(Path::new(text), &base);
 
         for (text, doubtful, reason) in [
             ("", "", "is empty"),
@@ -89,10 +90,10 @@ mod tests {
             ("data/${NAME}/a", "data/${NAME}", "a variable"),
         ] {
             assert!(check(text).unwrap_err().contains(reason), "{text:?}");
-            fs::create_dir_all(dir.join(doubtful)).unwrap();
+            fs::create_dir_all(base.join(doubtful)).unwrap();
             assert_eq!(check(text), Ok(()));
         }
-        fs::remove_dir_all(&dir).unwrap();
+        dir.close().unwrap();
 
         for text in [".", "/", "a/", "./~", "a~", "a/~b", "a b", "it's", "5$", "./-", "-a"] {
             assert_eq!(check(text), Ok(()));

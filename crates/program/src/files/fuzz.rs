@@ -1,6 +1,6 @@
-//! Fuzz tests of the lists of nodes, and of the repair of JSON.
+//! Fuzz tests of the lists of nodes.
 
-use super::{Peer, parse, repair::repaired, text};
+use super::{Peer, parse, text};
 use roundelay::Name;
 use roundelay_client::address::Address;
 use roundelay_fuzz::{Random, check};
@@ -53,19 +53,12 @@ fn as_json(peers: &[Peer], random: &mut Random) -> Value {
     if random.below(2) == 0 { json!({"peers": list, "version": 1}) } else { list }
 }
 
-/// Writes JSON with the mistakes that people make: other quotes, comments, and wrong commas.
+/// Writes JSON with the mistakes that people make: single quotes, comments, and wrong commas.
 fn mistyped(value: &Value, random: &mut Random) -> String {
     let (open, items, close): (_, Vec<String>, _) = match value {
         Value::String(text) => {
-            let (open, close) = random.pick(&[
-                ('"', '"'),
-                ('\'', '\''),
-                ('“', '”'),
-                ('„', '“'),
-                ('‘', '’'),
-                ('`', '`'),
-            ]);
-            return format!("{open}{text}{close}");
+            let quote = random.pick(&['"', '\'']);
+            return format!("{quote}{text}{quote}");
         }
         Value::Array(items) => {
             ('[', items.iter().map(|item| mistyped(item, random)).collect(), ']')
@@ -80,7 +73,7 @@ fn mistyped(value: &Value, random: &mut Random) -> String {
     };
 
     let gaps =
-        [",", ", ", ",\r\n", " ", "\n", ", // it's \"x\"\n", " # ü,\n", ", /* ] */", ",\u{a0}"];
+        [",", ", ", ",\r\n", " ", "\n", ", // it's \"x\"\n", " // ü,\n", ", /* ] */", ",\u{a0}"];
     let mut text = open.to_string();
     for item in items {
         text += &item;
@@ -119,23 +112,31 @@ fn fuzz_lines_keep_their_nodes() {
 }
 
 #[test]
-fn fuzz_repair_restores_the_json() {
+fn fuzz_mistyped_json_keeps_its_nodes() {
     check(500, |random| {
         let peers = peers(random);
-        let json = as_json(&peers, random);
-        assert_eq!(repaired(&json.to_string()), json.to_string());
-
-        let typed = mistyped(&json, random);
-        assert_eq!(serde_json::from_str(&repaired(&typed)).ok(), Some(json), "{typed:?}");
+        let typed = mistyped(&as_json(&peers, random), random);
         assert_eq!(parse(&typed, None), Ok(peers), "{typed:?}");
     });
 }
 
 #[test]
-fn fuzz_repair_keeps_positions() {
-    check(2_000, |random| {
-        let text = any_text(random);
-        assert_eq!(repaired(&text).len(), text.len(), "{text:?}");
+fn fuzz_other_columns_change_no_node() {
+    check(1_000, |random| {
+        let peers = peers(random);
+        let mut options = csv::WriterBuilder::new();
+        let mut table = options.delimiter(random.pick(b",;\t")).from_writer(Vec::new());
+
+        table.write_record(["name", "location", "host", "port", "remark"]).unwrap();
+        for Peer { name, address } in &peers {
+            let host = address.host.to_string();
+            let port = address.port.to_string();
+            let [location, remark] = [(); 2].map(|()| random.text(6, PIECES));
+            table.write_record([name.as_str(), &location, &host, &port, &remark]).unwrap();
+        }
+
+        let text = String::from_utf8(table.into_inner().unwrap()).unwrap();
+        assert_eq!(parse(&text, None), Ok(peers), "{text:?}");
     });
 }
 

@@ -1,81 +1,72 @@
 //! Parses JSON that lists nodes: a list of objects or addresses, or a map from names to addresses.
-//! Either may be nested in another object.
+//! Either may be nested in another object. The JSON may have comments, single quotes, and missing or surplus commas.
 
 use super::{
-    Entry, Mistake, ParseError, Parsed, Peer,
-    columns::Columns,
-    repair::{QUOTES, repaired},
-    without_duplicates,
+    Entry, Mistake, ParseError, Peer, columns::Columns, content, port, without_duplicates,
+};
+use jsonc_parser::{
+    CollectOptions, ParseOptions,
+    ast::{Object, ObjectProp, Value},
+    common::Ranged,
+    parse_to_ast,
 };
 use roundelay::Name;
-use roundelay_client::address::{Address, Host, parse_port, without_scheme};
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, Visitor},
-};
-use serde_json::value::RawValue;
-use std::fmt;
+use roundelay_client::address::{Address, Host, without_scheme};
 
 const SHAPES: &str = "write [{\"name\": \"p1\", \"host\": \"127.0.0.1\", \"port\": 7001}] or {\"p1\": \"127.0.0.1:7001\"}";
 /// The preferred keys of the list, if an object has several candidates.
 const LISTS: [&str; 6] = ["peers", "nodes", "machines", "members", "hosts", "servers"];
 
-/// A key and its value.
-type Field<'a> = (&'a RawValue, &'a RawValue);
-
-/// The fields of an object in the order of the file, including duplicates.
-struct Fields<'a>(Vec<Field<'a>>);
-
-/// The top level of a JSON value.
-enum Shape<'a> {
-    Text,
-    List(Vec<&'a RawValue>),
-    Object(Vec<Field<'a>>),
-    Other,
-}
+/// Errors have the byte offset of their value.
+type Parsed<T> = super::Parsed<T, usize>;
 
 /// The fields that describe a node.
 struct Parts<'a> {
-    name: Option<&'a RawValue>,
-    host: Option<&'a RawValue>,
-    port: Option<&'a RawValue>,
+    name: Option<&'a Value<'a>>,
+    host: Option<&'a Value<'a>>,
+    port: Option<&'a Value<'a>>,
 }
 
 /// Parses JSON that lists nodes.
 pub(super) fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
-    // The repaired text has the same byte offsets.
-    let json = repaired(text);
-    peers(&json).map_err(|mistake| ParseError::at(text, mistake.offset(&json), mistake.reason))
-}
+    let json = content(text);
+    let start = text.substr_range(json).map_or(0, |place| place.start);
 
-fn peers(json: &str) -> Parsed<'_, Vec<Peer>> {
-    let whole: &RawValue = serde_json::from_str(json).map_err(|error| syntax(json, &error))?;
-    let list = find_list(whole)?;
-    let entries: Parsed<'_, Vec<_>> = match shape(list)? {
-        Shape::List(items) => items.into_iter().map(list_entry).collect(),
-        Shape::Object(fields) => fields.into_iter().map(map_entry).collect(),
-        _ => Err(wrong(list, format!("this is not a list of addresses; {SHAPES}"))),
-    };
-
-    let peers = without_duplicates(entries?)?;
+    let peers = parse_to_ast(json, &CollectOptions::default(), &ParseOptions::default())
+        .map_err(|error| syntax(&error))
+        .and_then(|parsed| parsed.value.as_ref().map_or(Ok(Vec::new()), peers))
+        .map_err(|Mistake { at, reason }| ParseError::at(text, start + at, reason))?;
     if peers.is_empty() {
-        return Err(wrong(whole, format!("the file lists no addresses; {SHAPES}")));
+        return Err(ParseError::at(text, 0, format!("the file lists no addresses; {SHAPES}")));
     }
     Ok(peers)
 }
 
+fn peers(whole: &Value<'_>) -> Parsed<Vec<Peer>> {
+    let entries: Parsed<Vec<_>> = match find_list(whole)? {
+        Value::Array(list) => list.elements.iter().map(list_entry).collect(),
+        Value::Object(map) => map.properties.iter().map(map_entry).collect(),
+        other => Err(wrong(other, format!("this is not a list of addresses; {SHAPES}"))),
+    };
+    without_duplicates(entries?)
+}
+
 /// The value that lists the nodes: the whole document, or one of its fields.
-fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
-    let Shape::Object(fields) = shape(whole)? else { return Ok(whole) };
+fn find_list<'a>(whole: &'a Value<'a>) -> Parsed<&'a Value<'a>> {
+    let Value::Object(object) = whole else { return Ok(whole) };
 
     let mut lists = Vec::new();
-    for (key, value) in fields {
+    for ObjectProp { name, value, .. } in &object.properties {
         if is_address(value)? {
             // The document is a map of nodes, so a list in it is reported as a bad address.
             return Ok(whole);
         }
         if is_list(value)? {
-            lists.push((decode::<String>(key, "text")?.to_lowercase(), value));
+            let key = name.as_str().to_lowercase();
+            if lists.iter().any(|(other, _)| *other == key) {
+                return Err(wrong(name, format!("{:?} is given twice", name.as_str())));
+            }
+            lists.push((key, value));
         }
     }
 
@@ -85,76 +76,77 @@ fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
         (None, [(_, first), ..]) => {
             let keys: Vec<&str> = lists.iter().map(|(key, _)| key.as_str()).collect();
             let text = "could each be the list of addresses; call the right one \"peers\"";
-            Err(wrong(first, format!("{} {text}", keys.join(", "))))
+            Err(wrong(*first, format!("{} {text}", keys.join(", "))))
         }
     }
 }
 
 /// Whether a field is the address of a node.
-fn is_address(value: &RawValue) -> Parsed<'_, bool> {
-    Ok(match shape(value)? {
-        Shape::Text => Address::is_complete(&string(value, "text")?),
-        Shape::List(items) => {
-            matches!(*items, [host, port] if host.get().starts_with('"') && parse_port(port.get()).is_ok())
+fn is_address(value: &Value<'_>) -> Parsed<bool> {
+    Ok(match value {
+        Value::StringLit(text) => Address::is_complete(&text.value),
+        Value::Array(list) => {
+            matches!(&*list.elements, [Value::StringLit(_), Value::NumberLit(number)] if port(number.value).is_ok())
         }
-        Shape::Object(fields) => parts(&fields)?.host.is_some(),
-        Shape::Other => false,
+        Value::Object(object) => parts(object)?.host.is_some(),
+        _ => false,
     })
 }
 
 /// Whether a field holds nodes, and not the address of one.
-fn is_list(value: &RawValue) -> Parsed<'_, bool> {
-    let is_number = |item: &&RawValue| item.get().starts_with(|c: char| c.is_ascii_digit());
-    Ok(match shape(value)? {
+fn is_list(value: &Value<'_>) -> Parsed<bool> {
+    Ok(match value {
         // ["127.0.0.1", 7001] is an address.
-        Shape::List(items) => !items.iter().any(is_number),
-        Shape::Object(fields) => {
-            let Parts { host, port, .. } = parts(&fields)?;
-            host.is_none() && port.is_none() && !fields.is_empty()
+        Value::Array(list) => !list.elements.iter().any(|item| item.as_number_lit().is_some()),
+        Value::Object(object) => {
+            let Parts { host, port, .. } = parts(object)?;
+            host.is_none() && port.is_none() && !object.properties.is_empty()
         }
-        Shape::Text | Shape::Other => false,
+        _ => false,
     })
 }
 
 /// An entry of a list: an object, an address, or `[name, host, port]`.
-fn list_entry(item: &RawValue) -> Parsed<'_, Entry<'_>> {
-    let (name, host, port) = match shape(item)? {
-        Shape::Text => (None, item, None),
-        Shape::List(items) => match *items {
+fn list_entry(item: &Value<'_>) -> Parsed<Entry<usize>> {
+    let (name, host, port) = match item {
+        Value::StringLit(_) => (None, item, None),
+        Value::Array(list) => match &*list.elements {
             [name, host, port] => (Some(name), host, Some(port)),
-            [host, port] if parse_port(unquoted(port)).is_ok() => (None, host, Some(port)),
+            [host, port] if parse_port(port).is_ok() => (None, host, Some(port)),
             [name, host] => (Some(name), host, None),
             _ => return Err(wrong(item, format!("this is not a valid entry; {SHAPES}"))),
         },
-        Shape::Object(fields) => match (parts(&fields)?, &*fields) {
+        Value::Object(object) => match (parts(object)?, &*object.properties) {
             (Parts { name, host: Some(host), port }, _) => (name, host, port),
-            (_, [field]) => return map_entry(*field),
+            (_, [field]) => return map_entry(field),
             _ => return Err(missing(item, "host")),
         },
-        Shape::Other => {
+        _ => {
             let reason = "this is not an object with \"name\", \"host\" and \"port\"";
             return Err(wrong(item, format!("{reason}; {SHAPES}")));
         }
     };
 
     let address = parse_address(item, host, port)?;
-    let name_at = name.unwrap_or(host).get();
-    let address_at = host.get();
+    let name_at = name.unwrap_or(host).start();
     let name = match name {
-        Some(name) => parse_name(name)?,
-        None => Name::new(&address.to_string()).map_err(|error| wrong(host, error.to_string()))?,
+        Some(Value::NumberLit(number)) if number.value.bytes().all(|it| it.is_ascii_digit()) => {
+            parse_name(number.value, name_at)?
+        }
+        Some(name) => parse_name(string(name, "the name")?, name_at)?,
+        None => parse_name(&address.to_string(), name_at)?,
     };
-    Ok(Entry { peer: Peer { name, address }, name_at, address_at })
+    Ok(Entry { peer: Peer { name, address }, name_at, address_at: host.start() })
 }
 
 /// An entry of a map: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
-fn map_entry((key, value): Field<'_>) -> Parsed<'_, Entry<'_>> {
-    let name = parse_name(key)?;
-    let (host, port) = match shape(value)? {
-        Shape::Text => (value, None),
-        Shape::List(items) if items.len() == 2 => (items[0], Some(items[1])),
-        Shape::Object(fields) => {
-            let Parts { host, port, .. } = parts(&fields)?;
+fn map_entry(ObjectProp { name: key, value, .. }: &ObjectProp<'_>) -> Parsed<Entry<usize>> {
+    let name = parse_name(key.as_str(), key.start())?;
+    let (host, port) = match value {
+        Value::StringLit(_) => (value, None),
+        Value::Array(list) if let [host, port] = &*list.elements => (host, Some(port)),
+        Value::Object(object) => {
+            let Parts { host, port, .. } = parts(object)?;
             (host.ok_or_else(|| missing(value, "host"))?, port)
         }
         _ => {
@@ -165,67 +157,48 @@ fn map_entry((key, value): Field<'_>) -> Parsed<'_, Entry<'_>> {
     };
 
     let peer = Peer { name, address: parse_address(value, host, port)? };
-    Ok(Entry { peer, name_at: key.get(), address_at: value.get() })
-}
-
-fn shape(value: &RawValue) -> Parsed<'_, Shape<'_>> {
-    Ok(match value.get().as_bytes()[0] {
-        b'"' => Shape::Text,
-        b'[' => Shape::List(decode(value, "a list")?),
-        b'{' => Shape::Object(decode::<Fields<'_>>(value, "an object")?.0),
-        _ => Shape::Other,
-    })
+    Ok(Entry { peer, name_at: key.start(), address_at: value.start() })
 }
 
 /// Finds the fields of a node by their labels, and ignores all others.
-fn parts<'a>(fields: &[Field<'a>]) -> Parsed<'a, Parts<'a>> {
-    let mut labels: Vec<String> = Vec::new();
-    for (key, _) in fields {
-        let label: String = decode(key, "text")?;
+fn parts<'a>(object: &'a Object<'a>) -> Parsed<Parts<'a>> {
+    let mut labels = Vec::new();
+    for ObjectProp { name, .. } in &object.properties {
+        let label = name.as_str();
         if labels.contains(&label) {
-            return Err(wrong(key, format!("{label:?} is given twice")));
+            return Err(wrong(name, format!("{label:?} is given twice")));
         }
         labels.push(label);
     }
 
-    let Columns { name, address, port } = Columns::find(labels.iter().map(String::as_str));
-    let value = |column: Option<usize>| column.map(|column| fields[column].1);
+    let Columns { name, address, port } = Columns::find(labels);
+    let value = |column: Option<usize>| column.map(|column| &object.properties[column].value);
     Ok(Parts { name: value(name), host: value(address), port: value(port) })
 }
 
-fn missing<'a>(object: &'a RawValue, field: &str) -> Mistake<'a> {
+fn missing(object: &Value<'_>, field: &str) -> Mistake<usize> {
     wrong(object, format!("{field:?} is missing; {SHAPES}"))
 }
 
-/// Parses a name, which may also be a number.
-fn parse_name(value: &RawValue) -> Parsed<'_, Name> {
-    let text = if value.get().bytes().all(|byte| byte.is_ascii_digit()) {
-        value.get().to_owned()
-    } else {
-        string(value, "the name")?
-    };
-
-    Name::new(&text).map_err(|error| {
-        let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
+fn parse_name(text: &str, at: usize) -> Parsed<Name> {
+    Name::new(text).map_err(|error| {
+        let fixed = text.replace([' ', ','], "-");
         let hint = Name::new(&fixed).map_or_default(|name| format!("; write \"{name}\""));
-        wrong(value, format!("{error}{hint}"))
+        Mistake::new(at, format!("{error}{hint}"))
     })
 }
 
 /// The address of `node`. Without a `port` field, the host must include the port.
-fn parse_address<'a>(
-    node: &'a RawValue,
-    host: &'a RawValue,
-    port: Option<&'a RawValue>,
-) -> Parsed<'a, Address> {
+fn parse_address(node: &Value<'_>, host: &Value<'_>, port: Option<&Value<'_>>) -> Parsed<Address> {
     let text = string(host, "the host")?;
-    let place = without_scheme(&text);
+    let place = without_scheme(text);
     let Some(port) = port else {
         if !Address::has_port(place) && Address::parse(place).is_ok() {
-            return Err(if node.get().starts_with('"') {
-                wrong(host, format!("{text:?} has no port; write \"{place}:7001\""))
-            } else {
-                missing(node, "port")
+            return Err(match node {
+                Value::StringLit(_) => {
+                    wrong(host, format!("{text:?} has no port; write \"{place}:7001\""))
+                }
+                _ => missing(node, "port"),
             });
         }
         return Address::parse(place).map_err(|error| wrong(host, error));
@@ -236,71 +209,36 @@ fn parse_address<'a>(
     }
 
     let host = Host::parse_column(place).map_err(|error| wrong(host, error))?;
+    Ok(Address { host, port: parse_port(port)? })
+}
+
+/// Parses a port, which may also be in quotes.
+fn parse_port(value: &Value<'_>) -> Parsed<u16> {
+    let (parsed, shown) = match value {
+        Value::NumberLit(number) => (port(number.value).ok(), number.value.into()),
+        Value::StringLit(text) => (port(text.value.trim()).ok(), format!("{:?}", text.value)),
+        _ => (None, "this".into()),
+    };
+
     let hint = "use a number from 1 to 65535, such as \"port\": 7001";
-    let invalid = |_| wrong(port, format!("{} is not a port; {hint}", port.get()));
-    Ok(Address { host, port: parse_port(unquoted(port)).map_err(invalid)? })
+    parsed.ok_or_else(|| wrong(value, format!("{shown} is not a port; {hint}")))
 }
 
-fn string<'a>(value: &'a RawValue, what: &str) -> Parsed<'a, String> {
-    if value.get().starts_with('"') {
-        decode(value, "text")
-    } else {
-        Err(wrong(value, format!("{what} must be a string in quotes")))
+fn string<'a>(value: &'a Value<'_>, what: &str) -> Parsed<&'a str> {
+    match value {
+        Value::StringLit(text) => Ok(&text.value),
+        _ => Err(wrong(value, format!("{what} must be a string in quotes"))),
     }
 }
 
-/// Decodes a value. Its syntax is valid, so only a bad escape or too much nesting fails.
-fn decode<'a, T: Deserialize<'a>>(value: &'a RawValue, what: &str) -> Parsed<'a, T> {
-    serde_json::from_str(value.get())
-        .map_err(|error| wrong(value, format!("this is not {what}: {error}")))
+fn wrong(value: &impl Ranged, reason: impl Into<String>) -> Mistake<usize> {
+    Mistake::new(value.start(), reason)
 }
 
-fn wrong(value: &RawValue, reason: impl Into<String>) -> Mistake<'_> {
-    Mistake::new(value.get(), reason)
-}
-
-/// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
-fn syntax<'a>(json: &'a str, error: &serde_json::Error) -> Mistake<'a> {
-    let text = error.to_string();
-    // `ParseError` prints the position itself.
-    let reason = text.split(" at line ").next().unwrap_or(&text);
-
-    let before = json.split_inclusive('\n').take(error.line().saturating_sub(1));
-    let start: usize = before.map(str::len).sum();
-    let line = json[start..].lines().next().unwrap_or_default();
-    let rest = &json[start + line.floor_char_boundary(error.column().saturating_sub(1))..];
-
-    if rest.starts_with(QUOTES) {
-        return Mistake::new(rest, "the closing quote is missing in this line");
-    }
-    Mistake::new(rest, format!("this is not JSON: {reason}"))
-}
-
-/// Removes the quotes around a number, and the `.0` that spreadsheets append.
-fn unquoted(value: &RawValue) -> &str {
-    let text = value.get().trim_matches('"').trim();
-    text.strip_suffix(".0").unwrap_or(text)
-}
-
-impl<'de> Deserialize<'de> for Fields<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Fields<'de> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(field) = map.next_entry()? {
-            self.0.push(field);
-        }
-        Ok(self)
-    }
+fn syntax(error: &jsonc_parser::errors::ParseError) -> Mistake<usize> {
+    let cause = error.kind().to_string().to_lowercase();
+    let rules = "quotes are straight and come in pairs, and a comment begins with //";
+    Mistake::new(error.range().start, format!("this is not JSON: {cause}; {rules}"))
 }
 
 #[cfg(test)]
@@ -337,8 +275,8 @@ mod tests {
             r#"{"p1": ["127.0.0.1", 7001], "p2": {"ip": "localhost", "port": "7002", "os": "Linux"}}"#,
             r#"[["p1", "127.0.0.1", 7001], ["p2", "localhost:7002"]]"#,
             r#"[{"p1": "127.0.0.1:7001"}, {"p2": "localhost:7002"}]"#,
-            "{“p1”: “127.0.0.1:7001”, “p2”: “localhost:7002”}",
-            "{'p1': '127.0.0.1:7001', # the first\n 'p2': 'localhost:7002',}",
+            "{p1: \"127.0.0.1:7001\" /* ] */ p2: \"localhost:7002\"}",
+            "{'p1': '127.0.0.1:7001', // the first\n 'p2': 'localhost:7002',}",
         ] {
             assert_eq!(shown(parse(text)), "p1 127.0.0.1:7001, p2 localhost:7002", "{text}");
         }
@@ -358,10 +296,11 @@ mod tests {
             ("{\"a\": [\"h:1\"], \"b\": [\"h:2\"]}", 1, 7, "call the right one \"peers\""),
             ("{\"p1\": \"h:1\", \"more\": [\"h:2\"]}", 1, 23, "the address of more must be"),
             (r#"{"more": ["h:2"], "p1": {"ip": "h"}}"#, 1, 10, "the address of more must be"),
-            ("{'p1': 'h:7001\n 'p2': 'h:7002'}", 1, 8, "closing quote is missing"),
-            ("{'p1': 'h:7001', 'p2': ‘h:7002\n}", 1, 24, "closing quote is missing"),
-            ("{\"p1\": \"h:7001\n}", 1, 14, "not JSON"),
-            ("{\"p1\": \"ä", 1, 9, "not JSON"),
+            ("{\"p1\": “h:7001”}", 1, 8, "quotes are straight"),
+            ("# ring\n{\"p1\": \"h:7001\" # mine\n}", 2, 17, "a comment begins with //"),
+            ("{\"p1\": \"h:7001\n}", 1, 15, "come in pairs"),
+            ("{\"p1\": \"ä", 1, 8, "unterminated string"),
+            ("{\"peers\": [\"h:1\"], \"peers\": [\"h:2\"]}", 1, 20, "given twice"),
             ("[]", 1, 1, "lists no addresses"),
             ("{}", 1, 1, "lists no addresses"),
             ("[7]", 1, 2, "not an object with"),
@@ -387,7 +326,7 @@ mod tests {
             ("{\"p1\": \"a:1\", \"p\\u0031\": \"b:1\"}", 1, 15, "the name p1 is used twice"),
             ("{\"p1\": \"a:1\", \"p2\": \"A:1\"}", 1, 21, "already the address of p1"),
             ("{\"p1\": \"ä:1\"}", 1, 8, "xn--"),
-            ("{\"ä\": \"h:1\", 7}", 1, 14, "not JSON"),
+            ("{\"ä\": \"h:1\", 7}", 1, 15, "not JSON"),
         ] {
             let wrong = parse(text).unwrap_err();
             assert_eq!((wrong.line, wrong.column), (line, column), "{text:?}: {wrong}");

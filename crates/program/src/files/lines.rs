@@ -1,15 +1,20 @@
 //! Parses a text with one node per line: `name host port`, `name host:port` or `name host`. It also
-//! accepts other orders and separators, such as those of spreadsheets and `/etc/hosts`.
+//! accepts tables, as spreadsheets save them, and the order of `/etc/hosts`.
 
 use super::{
-    Entry, Mistake, ParseError, Parsed, Peer, columns::Columns, is_comment, without_duplicates,
+    Entry, Mistake, ParseError, Parsed, Peer,
+    columns::Columns,
+    has_value,
+    header::{Header, Layout, Values},
+    is_address, is_comment, port,
+    rows::{self, INVISIBLE, Row, bare, before_comment, is_formula_error},
+    without_duplicates,
 };
 use roundelay::Name;
 use roundelay_client::address::{Address, Host, is_url, parse_port, without_scheme};
-use std::net::IpAddr;
 
-/// Quotes that spreadsheets and word processors put around a value.
-const QUOTES: [char; 12] = ['"', '\'', '`', '“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
+/// The separators of a table with a header. Without one, tabs count as blanks.
+const SEPARATORS: [u8; 3] = *b";\t,";
 
 /// Words that end a title, and are unlikely names of hosts.
 const LIST_WORDS: [&str; 11] = [
@@ -29,162 +34,181 @@ const LIST_WORDS: [&str; 11] = [
 /// A header must be among this many first lines.
 const HEADER_LINE_MAX: usize = 5;
 
-/// Characters that editors leave at the start of a line.
-const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];
+type ParsedEntry<'a> = Parsed<Entry<&'a str>, &'a str>;
 
 /// Parses a text with one node per line. `own` is the name of this node, if it is known.
 pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
-    // Spreadsheets on old Macs end lines with `\r` alone; `lines` takes the `\r` of `\r\n` off.
+    // Spreadsheets on old Macs end lines with `\r` alone.
     let text = if text.contains('\n') { text } else { &text.replace('\r', "\n") };
-    let lines = text.lines().map(|line| line.split_once('#').map_or(line, |(before, _)| before));
-    // Excel begins some files with the separator, as `sep=;`.
-    let is_node = |line: &&str| {
-        let is_other = is_comment(line) || line.starts_with("sep=");
-        !words(line).is_empty() && (!is_other || is_legacy_node(line))
-    };
-    let lines: Vec<&str> = lines.filter(is_node).collect();
 
-    let lines = &lines[usize::from(begins_with_title(&lines))..];
-    let (header, lines) = split_header(&lines[caption_lines(lines)..], own);
-    if lines.is_empty() {
+    let (separator, layout) = choose_form(text, own);
+    let rows = rows::split(text, separator);
+
+    let peers = read_rows(&rows, layout, own).map_err(|Mistake { at, reason }| {
+        let place = text.substr_range(rows::source_of(&rows, at));
+        ParseError::at(text, place.map_or(0, |place| place.start), reason)
+    })?;
+    if peers.is_empty() {
         let reason = "the file lists no addresses; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
         return Err(ParseError::at(text, 0, reason));
     }
+    Ok(peers)
+}
 
-    let is_legacy = keeps_legacy_names(lines, own);
-    let is_plain = header.is_none() && lists_only_hosts(lines);
-    let lines = &lines[usize::from(is_plain && is_label(words(lines[0])[0]))..];
+/// Chooses the separator of the cells: that of the header, or else the first comma or semicolon.
+fn choose_form(text: &str, own: Option<&str>) -> (Option<u8>, Layout) {
+    let has_header = |separator: &u8| {
+        let rows = rows::split(text, Some(*separator));
+        split_header(&without_comments(&rows), Layout::Cells, own).0.is_some()
+    };
+    if let Some(separator) = SEPARATORS.into_iter().find(has_header) {
+        return (Some(separator), Layout::Cells);
+    }
 
-    let entries = lines.iter().map(|line| match &header {
-        None if is_plain
-            && let [host] = words(line)[..]
-            && !is_address(host) =>
-        {
-            entry(Some(host), host, None)
+    let lines = text.lines().filter(|line| !is_comment(line)).map(before_comment);
+    (lines.flat_map(str::bytes).find(|byte| b",;".contains(byte)), Layout::Words)
+}
+
+fn read_rows<'a>(
+    rows: &'a [Row<'_>],
+    layout: Layout,
+    own: Option<&str>,
+) -> Parsed<Vec<Peer>, &'a str> {
+    rows.iter().try_for_each(Row::check_quotes)?;
+
+    let rows = without_comments(rows);
+    let (header, rows) = split_header(&rows, layout, own);
+    let rows = if header.is_some() { rows } else { without_title(rows, own)? };
+
+    let is_legacy = keeps_legacy_names(rows, own);
+    let is_plain = header.is_none() && lists_only_hosts(rows);
+    let has_own_name = rows.iter().any(|row| row.words().first().copied() == own && own.is_some());
+
+    let mut entries = Vec::new();
+    for row in rows {
+        let values = match &header {
+            Some(header) if header.is_repeated_by(row) => continue,
+            Some(header) => header.read(row)?,
+            None => None,
+        };
+
+        entries.push(match (values, &*row.words()) {
+            (Some(Values { name, host, port }), _) => entry(name, host, port)?,
+            (None, []) => continue,
+            (None, _) if is_legacy && let Some(entry) = read_legacy(row) => entry,
+            (None, [host]) if is_plain && !is_address(host) => entry(Some(host), host, None)?,
+            (None, words) => read(row.line(), words, has_own_name)?,
+        });
+    }
+    without_duplicates(entries)
+}
+
+/// Leaves out comments, empty rows, and the line `sep=;` of Excel.
+fn without_comments<'a, 'b>(rows: &'a [Row<'b>]) -> Vec<&'a Row<'b>> {
+    let has_content = |row: &&Row<'_>| {
+        let cells = row.cells_before_comment(|column| column > 0);
+        let is_other = is_comment(row.line()) || row.line().starts_with("sep=");
+        cells.iter().any(|cell| !cell.is_empty()) && (!is_other || is_legacy_node(row.line()))
+    };
+    rows.iter().filter(has_content).collect()
+}
+
+/// Splits off the header, and the caption of a spreadsheet above it.
+fn split_header<'a, 'b, 'c>(
+    rows: &'c [&'a Row<'b>],
+    layout: Layout,
+    own: Option<&str>,
+) -> (Option<Header<'a>>, &'c [&'a Row<'b>]) {
+    for (at, row) in rows.iter().enumerate().take(HEADER_LINE_MAX) {
+        let words = row.words();
+        let others = &rows[at + 1..];
+
+        // `node host` stays a node as in the first release, but `name` and `port` in the first line are labels.
+        let is_reserved =
+            |word: &&str| ["name", "port"].iter().any(|label| word.eq_ignore_ascii_case(label));
+        let is_node = read_legacy(row).is_some_and(|node| {
+            let is_own = own == Some(node.peer.name.as_str());
+            at > 0 || others.is_empty() || is_own || !words.iter().any(is_reserved)
+        });
+
+        if !is_node && let Some(header) = Header::of(row, layout) {
+            return (Some(header), others);
         }
-        Some(header) => header.read(line, is_legacy),
-        None => read(line, is_legacy),
-    });
-    let peers = entries.collect::<Result<_, _>>().and_then(without_duplicates);
-    peers.map_err(|mistake| ParseError::at(text, mistake.offset(text), mistake.reason))
+        if has_value(&words) {
+            break;
+        }
+    }
+    (None, rows)
+}
+
+/// Leaves out the title of a list without a header. Refuses labels that make no header, because they are no node either.
+fn without_title<'a, 'b, 'c>(
+    rows: &'c [&'a Row<'b>],
+    own: Option<&str>,
+) -> Parsed<&'c [&'a Row<'b>], &'a str> {
+    let [first, others @ ..] = rows else { return Ok(rows) };
+    let words = first.words();
+    if others.is_empty() || has_value(&words) {
+        return Ok(rows);
+    }
+
+    let has_port =
+        |row: &&Row<'_>| row.words().iter().any(|it| port(it).is_ok() || Address::is_complete(it));
+    let labels_hosts = is_label(&words.concat()) && others.iter().all(|row| row.words().len() == 1);
+    let names_list =
+        matches!(*words, [_, last] if is_list_word(last)) && others.iter().all(has_port);
+    if labels_hosts || names_list {
+        return Ok(others);
+    }
+
+    // In a table, a name and its host have a cell each.
+    let filled = |row: &Row<'_>| row.cells().iter().filter(|cell| !cell.is_empty()).count();
+    if words.len() > 1
+        && filled(first) == 1
+        && others.iter().all(|row| filled(row) > 1)
+        && words.first().copied() != own
+    {
+        // A spreadsheet gives its caption as many cells as the other rows have.
+        let is_caption = first.cells().len() > 1;
+        let reason = "this line is no row of the table; separate its values like the others, or put # before a title";
+        return if is_caption { Ok(others) } else { Err(Mistake::new(first.line(), reason)) };
+    }
+
+    let has_label = Columns::find(words.iter().copied()).address.is_some()
+        || words.iter().any(|word| word.eq_ignore_ascii_case("name"));
+    let is_table = first.cells().len() > 1 || first.line().contains('\t');
+    let is_node = read_legacy(first).is_some() && Header::of(first, Layout::Words).is_some();
+    if has_label && is_table && !is_node && words.first().copied() != own {
+        let reason = "this title line does not say where the names and the addresses are; call those \
+                      columns name and host";
+        return Err(Mistake::new(first.line(), reason));
+    }
+    Ok(rows)
 }
 
 /// Whether each line has only a host. A single word is more likely an unfinished line, unless it has a domain.
-fn lists_only_hosts(lines: &[&str]) -> bool {
-    lines.iter().all(|line| words(line).len() == 1) && (lines.len() > 1 || lines[0].contains('.'))
+fn lists_only_hosts(rows: &[&Row<'_>]) -> bool {
+    rows.iter().all(|row| row.words().len() == 1)
+        && (rows.len() > 1 || rows.iter().any(|row| row.line().contains('.')))
 }
 
 /// Whether a word is the title of a list of hosts.
 fn is_label(word: &str) -> bool {
-    let labels = ["address", "host", "hostname", "ip", "name"];
-    labels.iter().chain(&LIST_WORDS).any(|label| word.eq_ignore_ascii_case(label))
+    let labels = ["address", "host", "hostname", "ip", "ipaddress", "name"];
+    labels.iter().any(|label| word.eq_ignore_ascii_case(label)) || is_list_word(word)
 }
 
-/// A line with the labels of the columns.
-struct Header<'a> {
-    /// None if blanks separate the columns.
-    separator: Option<char>,
-    labels: Vec<&'a str>,
-    columns: Columns,
-}
-
-/// Whether the first line is a title of two words, such as `Lab machines`, and not a node with its host. All other
-/// lines must have a port.
-fn begins_with_title(lines: &[&str]) -> bool {
-    let [first, others @ ..] = lines else { return false };
-    let [_, last] = words(first)[..] else { return false };
-
-    let has_port = |line: &&str| {
-        words(line).iter().any(|word| port(word).is_ok() || Address::is_complete(word))
-    };
-    let names_list = LIST_WORDS.iter().any(|word| last.eq_ignore_ascii_case(word));
-    names_list && !has_value(&words(first)) && !others.is_empty() && others.iter().all(has_port)
-}
-
-/// The number of lines above the header, such as the caption of a spreadsheet. The first release
-/// refused such files, so no meaning changes.
-fn caption_lines(lines: &[&str]) -> usize {
-    let is_header = |at: &usize| {
-        read_legacy(lines[*at]).is_none()
-            && split_header(&lines[*at..], None).0.is_some()
-            && !lines[..*at].iter().any(|line| has_value(&words(line)))
-    };
-    (1..lines.len().min(HEADER_LINE_MAX)).find(is_header).unwrap_or(0)
-}
-
-/// Splits off the header. Only known labels make one, because `ana ana.local laptop` is a mistyped
-/// node. `node host` stays a node as in the first release, but `name` and `port` are always labels.
-fn split_header<'a>(
-    lines: &'a [&'a str],
-    own: Option<&str>,
-) -> (Option<Header<'a>>, &'a [&'a str]) {
-    let [first, others @ ..] = lines else { return (None, lines) };
-    let separator = first.chars().find(|c| [';', '\t', ','].contains(c));
-    let labels = cells(first, separator);
-    let columns = Columns::find(labels.iter().copied());
-
-    let is_labeled = columns.address.is_some() && (columns.name.or(columns.port)).is_some();
-    let is_reserved =
-        |word: &&str| ["name", "port"].iter().any(|label| word.eq_ignore_ascii_case(label));
-    let is_node = read_legacy(first).is_some_and(|node| {
-        others.is_empty() || own == Some(node.peer.name.as_str()) || !labels.iter().any(is_reserved)
-    });
-
-    if is_labeled && !has_value(&labels) && !is_node {
-        return (Some(Header { separator, labels, columns }), others);
-    }
-    (None, lines)
-}
-
-impl Header<'_> {
-    /// Reads a line by the columns of the header.
-    fn read<'a>(&self, line: &'a str, is_legacy: bool) -> Parsed<'a, Entry<'a>> {
-        let cells = cells(line, self.separator);
-        let cell =
-            |column: Option<usize>| cells.get(column?).copied().filter(|text| !text.is_empty());
-
-        let Some(host) = cell(self.columns.address) else { return read(line, is_legacy) };
-        if self.columns.name.is_some() && cell(self.columns.name).is_none() {
-            return Err(Mistake::new(host, format!("the name of {host} is missing")));
-        }
-
-        let port = match self.columns.port {
-            None if !Address::has_port(host) => self.find_port(&cells)?,
-            column => cell(column),
-        };
-        entry(cell(self.columns.name), host, port)
-    }
-
-    /// Finds the port in a column whose label is not exactly `port`.
-    fn find_port<'a>(&self, cells: &[&'a str]) -> Parsed<'a, Option<&'a str>> {
-        for (column, cell) in cells.iter().enumerate() {
-            let label = self.labels.get(column).copied().unwrap_or_default();
-            // Numbered nodes have an `id` beside their name.
-            let is_name = Columns::find([label]).name.is_some();
-            if is_name || Some(column) == self.columns.address || port(cell).is_err() {
-                continue;
-            }
-
-            let mut words = label.split(|c: char| !c.is_alphanumeric());
-            if label.is_empty() || words.any(|word| word.eq_ignore_ascii_case("port")) {
-                return Ok(Some(cell));
-            }
-            let hint = format!("write port instead of {label} in the title, or delete this column");
-            return Err(Mistake::new(cell, format!("{cell} could be a port; {hint}")));
-        }
-        Ok(None)
-    }
+fn is_list_word(word: &str) -> bool {
+    LIST_WORDS.iter().any(|known| word.eq_ignore_ascii_case(known))
 }
 
 /// Reads a line without a header. It begins with the name, or with the address as in `/etc/hosts`.
-fn read(line: &str, is_legacy: bool) -> Parsed<'_, Entry<'_>> {
-    if is_legacy && let Some(entry) = read_legacy(line) {
-        return Ok(entry);
-    }
-
-    let words = words(line);
+///
+/// `has_own_name` says that a line begins with the name of this node, so that names may look like addresses.
+fn read<'a>(line: &'a str, words: &[&'a str], has_own_name: bool) -> ParsedEntry<'a> {
     let (&first, rest) = words.split_first().expect("lines without words were left out");
+
     match rest.iter().position(|word| is_address(word)) {
         None if is_address(first) => {
             let (ports, names): (Vec<_>, Vec<_>) = rest.iter().partition(|word| port(word).is_ok());
@@ -199,21 +223,37 @@ fn read(line: &str, is_legacy: bool) -> Parsed<'_, Entry<'_>> {
             let reason = format!("the host of {first} is missing; write {first} 127.0.0.1 7001");
             Err(Mistake::new(&line[line.trim_end().len()..], reason))
         }
-        Some(at @ 1..) => {
-            let (name, rest) = words.split_at(at + 1);
-            let hint = format!("write {} {}", name.join("-"), rest.join(" "));
-            let name = name.join(" ");
-            let reason = format!("a name cannot contain blanks, and {name:?} does; {hint}");
-            Err(Mistake::new(first, reason))
+        Some(at) if is_address(first) && (at > 0 || !(has_own_name || is_name_of(first, rest))) => {
+            let second = rest[at];
+            let reason =
+                format!("{first} and {second} are both addresses; write one machine per line");
+            Err(Mistake::new(second, reason))
         }
+        Some(at @ 1..) => Err(name_with_blanks(&words[..=at], &rest[at..])),
         _ => named(first, rest),
     }
 }
 
+/// Whether an address is the name of the machine whose host and port follow, and not a second machine.
+fn is_name_of(name: &str, rest: &[&str]) -> bool {
+    let has_port_column = rest.get(1).is_some_and(|word| port(word).is_ok());
+    let is_own_address = |Entry { peer, .. }: Entry<_>| {
+        [peer.address.to_string(), peer.address.host.to_string()].contains(&name.to_lowercase())
+    };
+
+    (has_port_column && !Address::has_port(name)) || named(name, rest).is_ok_and(is_own_address)
+}
+
+fn name_with_blanks<'a>(name: &[&'a str], rest: &[&str]) -> Mistake<&'a str> {
+    let hint = format!("write {} {}", name.join("-"), rest.join(" "));
+    let reason = format!("a name cannot contain blanks, and {:?} does; {hint}", name.join(" "));
+    Mistake::new(name[0], reason)
+}
+
 /// Whether to read lines as the first release did, where `10.0.0.1 p1` named a node 10.0.0.1 and
 /// `p1: 10.0.0.1` named one `p1:`. That applies if another line or this node's name confirms it.
-fn keeps_legacy_names(lines: &[&str], own: Option<&str>) -> bool {
-    lines.iter().copied().filter_map(read_legacy).any(|node| {
+fn keeps_legacy_names(rows: &[&Row<'_>], own: Option<&str>) -> bool {
+    rows.iter().filter_map(|row| read_legacy(row)).any(|node| {
         let name = node.peer.name.as_str();
         own == Some(name) || (bare(name) == name && !is_address(name))
     })
@@ -221,12 +261,24 @@ fn keeps_legacy_names(lines: &[&str], own: Option<&str>) -> bool {
 
 /// Whether the first release read this line as a node, even if it looks like a comment or JSON.
 pub(super) fn is_legacy_node(line: &str) -> bool {
-    read_legacy(line).is_some_and(|node| node.peer.name.as_str().contains(char::is_alphanumeric))
+    let node = read_legacy_line(line);
+    node.is_some_and(|node| node.peer.name.as_str().contains(char::is_alphanumeric))
+}
+
+/// Reads a row as the first release did. A name may contain semicolons, but `p1;h;7001;my laptop` is a row of a table.
+fn read_legacy<'a>(row: &Row<'a>) -> Option<Entry<&'a str>> {
+    let entry = read_legacy_line(row.line())?;
+    let cells = row.cells();
+
+    let has_address = cells.iter().any(|cell| is_address(cell))
+        || cells.iter().skip(2).any(|cell| port(cell).is_ok());
+    let is_table = has_address && bare(entry.name_at).contains(';');
+    (!is_table).then_some(entry)
 }
 
 /// Reads a line as the first release did, which allowed more characters in names. Invisible
 /// characters are the exception, because they are never intended.
-fn read_legacy(line: &str) -> Option<Entry<'_>> {
+fn read_legacy_line(line: &str) -> Option<Entry<&str>> {
     let mut words = line.split_whitespace();
     let name = words.next()?;
     let host = words.next()?;
@@ -245,7 +297,7 @@ fn read_legacy(line: &str) -> Option<Entry<'_>> {
 }
 
 /// Reads what follows a name: a host, perhaps a port, and further fields, which are ignored.
-fn named<'a>(name: &'a str, rest: &[&'a str]) -> Parsed<'a, Entry<'a>> {
+fn named<'a>(name: &'a str, rest: &[&'a str]) -> ParsedEntry<'a> {
     let host = rest[0];
     let has_port = Address::has_port(host);
     let further = if has_port { &rest[1..] } else { rest.get(2..).unwrap_or_default() };
@@ -264,11 +316,21 @@ fn named<'a>(name: &'a str, rest: &[&'a str]) -> Parsed<'a, Entry<'a>> {
 }
 
 /// Builds an entry. Without a name, the address is the name.
-fn entry<'a>(
-    name: Option<&'a str>,
-    host: &'a str,
-    port_word: Option<&'a str>,
-) -> Parsed<'a, Entry<'a>> {
+fn entry<'a>(name: Option<&'a str>, host: &'a str, port_word: Option<&'a str>) -> ParsedEntry<'a> {
+    if let Some(cell) =
+        [name, Some(host), port_word].into_iter().flatten().find(|it| is_formula_error(it))
+    {
+        return Err(Mistake::new(
+            cell,
+            format!("{cell} is an error of the spreadsheet; correct that cell"),
+        ));
+    }
+    if let Some(name) = name.filter(|name| name.contains(char::is_whitespace)) {
+        let words: Vec<&str> = name.split_whitespace().collect();
+        let rest: Vec<&str> = [host].into_iter().chain(port_word).collect();
+        return Err(name_with_blanks(&words, &rest));
+    }
+
     let example = name.unwrap_or_default();
     let place = without_scheme(host);
     let wrong_host = |reason| Mistake::new(host, reason);
@@ -306,57 +368,6 @@ fn entry<'a>(
     let name = Name::new(name.unwrap_or(&address.to_string()));
     let name = name.map_err(|error| Mistake::new(name_at, error.to_string()))?;
     Ok(Entry { peer: Peer { name, address }, name_at, address_at: host })
-}
-
-/// Parses a port. Spreadsheets may write it as `7001.0`.
-fn port(text: &str) -> Result<u16, String> {
-    parse_port(text.strip_suffix(".0").unwrap_or(text))
-}
-
-/// Whether one of the words is an address or a port, and so neither a label nor a remark.
-fn has_value(words: &[&str]) -> bool {
-    words.iter().any(|word| is_address(word) || port(word).is_ok())
-}
-
-/// Whether this can only be an address: an IP address, a URL, or `host:port`.
-fn is_address(text: &str) -> bool {
-    let is_ip = text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    is_ip || is_url(text) || Address::is_complete(text)
-}
-
-/// The words of a line, without punctuation around them.
-fn words(line: &str) -> Vec<&str> {
-    let mut words = cells(line, None);
-    // "p1=127.0.0.1:7001" and "p1:127.0.0.1:7001"
-    if let Some(&first) = words.first() {
-        let at_colon =
-            first.split_once(':').filter(|(_, host)| !first.contains("::") && is_address(host));
-        if let Some((name, host)) = first.split_once('=').or(at_colon) {
-            words.splice(..1, [name, host].map(bare));
-        }
-    }
-
-    words.retain(|word| !word.is_empty());
-    words
-}
-
-/// The cells of a line, without blanks and quotes around them.
-fn cells(line: &str, separator: Option<char>) -> Vec<&str> {
-    match separator {
-        Some(separator) => line.split(separator).map(bare).collect(),
-        None => line.split(is_blank).map(bare).filter(|word| !word.is_empty()).collect(),
-    }
-}
-
-/// Whether this character separates words.
-fn is_blank(c: char) -> bool {
-    c.is_whitespace() || [',', ';'].contains(&c) || INVISIBLE.contains(&c)
-}
-
-/// Removes the quotes around a word, and a trailing `:` or `=`.
-fn bare(text: &str) -> &str {
-    let is_edge = |c: char| is_blank(c) || QUOTES.contains(&c);
-    text.trim_start_matches(is_edge).trim_end_matches(|c| is_edge(c) || [':', '='].contains(&c))
 }
 
 #[cfg(test)]
@@ -430,6 +441,7 @@ mod tests {
             assert_eq!(shown(&format!("{title}\np1 h 7001\np2 h:7002")), "p1 h:7001, p2 h:7002");
         }
 
+        assert_eq!(shown("Lab machines\nh:1\nh:2"), "h:1 h:1, h:2 h:2");
         assert_eq!(shown("Ana laptop\nbo desktop 7002"), "Ana laptop:7464, bo desktop:7002");
         assert_eq!(shown("p1 ring\np2 desktop"), "p1 ring:7464, p2 desktop:7464");
     }
@@ -447,10 +459,12 @@ mod tests {
             ("host machine 7001\np2 h 7002", "host machine:7001, p2 h:7002"),
             ("node host\np2 h 7002", "node host:7464, p2 h:7002"),
             ("a;b h 1\na=b h 2", "a;b h:1, a=b h:2"),
-            ("10.0.0.1 10.0.0.2\na:7 10.0.0.3", "10.0.0.1 10.0.0.2:7464, a:7 10.0.0.3:7464"),
+            ("10.0.0.1 10.0.0.2 7001", "10.0.0.1 10.0.0.2:7001"),
+            ("10.0.0.1 10.0.0.1\na:7 a:7", "10.0.0.1 10.0.0.1:7464, a:7 a:7"),
             ("db:1 dbhost\np2 h 7002", "db:1 dbhost:7464, p2 h:7002"),
             ("p2 h 7002\n10.0.0.1 web1 7001", "p2 h:7002, 10.0.0.1 web1:7001"),
             ("p1: 10.0.0.1 7001\np2 h 7002", "p1: 10.0.0.1:7001, p2 h:7002"),
+            ("name host port\nn=1 h 1", "n=1 h:1"),
             ("//a h 1\nsep=x h 2", "//a h:1, sep=x h:2"),
         ] {
             assert_eq!(shown(text), nodes, "{text:?}");
@@ -471,6 +485,14 @@ mod tests {
     }
 
     #[test]
+    fn own_name_may_look_like_an_address() {
+        for text in ["10.0.0.1 10.0.0.2\na:7 10.0.0.3", "10.0.0.1,10.0.0.2\na:7,10.0.0.3"] {
+            let nodes = crate::files::shown(parse(text, Some("a:7")));
+            assert_eq!(nodes, "10.0.0.1 10.0.0.2:7464, a:7 10.0.0.3:7464");
+        }
+    }
+
+    #[test]
     fn errors_have_position_and_reason() {
         for (text, line, column, reason) in [
             ("", 1, 1, "lists no addresses"),
@@ -481,7 +503,7 @@ mod tests {
             ("p1 h 7001 7", 1, 11, "unexpected"),
             ("p1 h 7001 p2 h 7002", 1, 11, "one \"name host port\" per line"),
             ("Ana Silva 127.0.0.1 7001", 1, 1, "write Ana-Silva 127.0.0.1 7001"),
-            ("p2 h\n  \"Ana Silva\";h:1", 2, 4, "write Ana-Silva h:1"),
+            ("p2 h 2\n  \"Ana Silva\";h:1", 2, 4, "write Ana-Silva h:1"),
             ("p1 http://h", 1, 4, "has no port; write p1 h:7001"),
             ("name.example,6729", 1, 14, "write name.example:6729"),
             ("north-hall,4101", 1, 12, "with north-hall:4101 if north-hall is the host"),
@@ -492,6 +514,8 @@ mod tests {
             ("p1 h 0", 1, 6, "not a port"),
             ("10.0.0.1 p1 7001 7002", 1, 18, "a second port"),
             ("name,ip,seat\np1,10.0.0.1,7001", 2, 13, "write port instead of seat"),
+            ("name,note,ip\np1,\"a \"\"b\"\"\nc\",h:x", 3, 4, "not a port"),
+            ("p1,h,1\r\n\r\np2,h,1", 3, 4, "already the address of p1"),
             ("p1 h 65536", 1, 6, "not a port"),
             ("p1 h -1", 1, 6, "not a port"),
             ("p1 h:7001 7002", 1, 11, "already has a port"),

@@ -7,7 +7,7 @@
 //! `others.txt` has the lines of the nodes that the only member of a group expects, such as its observers.
 //! The files are only hints for the next start, so invalid lines are skipped.
 
-use super::saver::Saver;
+use super::{encoding::decode, saver::Saver};
 use crate::file;
 use roundelay_core::Name;
 use std::{
@@ -124,18 +124,6 @@ fn parse_lines<T>(bytes: &[u8], parse: fn(&str) -> Option<T>) -> (Vec<T>, Vec<us
     }
 
     (items, skipped)
-}
-
-/// Decodes UTF-8, or the UTF-16 that Windows saves. Invalid bytes become replacement characters.
-fn decode(bytes: &[u8]) -> String {
-    let unit = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8_lossy(bytes).into_owned(),
-    };
-
-    let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
-    String::from_utf16_lossy(&units)
 }
 
 fn parse_name(text: &str) -> Option<Name> {

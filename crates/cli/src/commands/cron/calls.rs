@@ -212,15 +212,14 @@ mod tests {
         commands::cron::{crontab::Crontab, lines::Lines},
     };
     use roundelay_client::api::v1;
-    use std::{fs, num::NonZeroU32, process, time::Duration};
+    use std::{fs, num::NonZeroU32, time::Duration};
     use tokio::time::{sleep, timeout};
 
     /// Returns the arguments of the first call of each line.
     fn first_calls(text: &str, flags: &str) -> Vec<Lock> {
-        let path = env::temp_dir().join(format!("roundelay-calls-{}", process::id()));
-        fs::write(&path, text).unwrap();
-        let entries = Crontab::read(&path).unwrap().entries;
-        fs::remove_file(path).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, text).unwrap();
+        let entries = Crontab::read(file.path()).unwrap().entries;
 
         let results = vec![v1::OfferResult { is_due: true, ..<_>::default() }; entries.len()];
         let mut lines = Lines::default();

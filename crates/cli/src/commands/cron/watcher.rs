@@ -142,16 +142,16 @@ impl Version {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{env, os::unix::fs::symlink, process};
+    use std::os::unix::fs::symlink;
+    use tempfile::TempDir;
 
     /// A directory whose `crontab` is a link to the file `first`.
-    fn linked(test: &str) -> (PathBuf, Source) {
-        let dir = env::temp_dir().join(format!("roundelay-{test}-{}", process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        fs::write(dir.join("first"), "@daily true\n").unwrap();
-        symlink("first", dir.join("crontab")).unwrap();
+    fn linked() -> (TempDir, Source) {
+        let dir = TempDir::new().unwrap();
+        fs::write(dir.path().join("first"), "@daily true\n").unwrap();
+        symlink("first", dir.path().join("crontab")).unwrap();
 
-        let source = Source::new(&dir.join("crontab"));
+        let source = Source::new(&dir.path().join("crontab"));
         (dir, source)
     }
 
@@ -164,39 +164,37 @@ mod tests {
 
     #[test]
     fn each_version_is_read_once() {
-        let (dir, mut source) = linked("versions");
+        let (dir, mut source) = linked();
         assert!(reads(&mut source).is_empty());
         assert!(source.poll(true).is_some());
 
-        fs::write(dir.join("second"), "@daily true\n@hourly true\n").unwrap();
-        symlink("second", dir.join("new")).unwrap();
-        fs::rename(dir.join("new"), dir.join("crontab")).unwrap();
+        fs::write(dir.path().join("second"), "@daily true\n@hourly true\n").unwrap();
+        symlink("second", dir.path().join("new")).unwrap();
+        fs::rename(dir.path().join("new"), dir.path().join("crontab")).unwrap();
         assert_eq!(reads(&mut source), [(1, Some(2))]);
 
-        fs::write(dir.join("second"), "wrong\n").unwrap();
+        fs::write(dir.path().join("second"), "wrong\n").unwrap();
         assert_eq!(reads(&mut source), [(1, None)]);
 
-        fs::remove_dir_all(dir).unwrap();
+        dir.close().unwrap();
         assert_eq!(reads(&mut source), [(1, None)]);
     }
 
     #[test]
     fn failed_read_is_repeated_without_a_change() {
-        let (dir, mut source) = linked("retries");
+        let (_dir, mut source) = linked();
         source.errors = vec![Remark::of_file("cannot read the file")];
 
         assert_eq!(reads(&mut source), [(RETRY_POLLS - 1, Some(1))]);
-        fs::remove_dir_all(dir).unwrap();
     }
 
     #[test]
     fn file_that_may_be_half_written_waits_longer() {
-        let (dir, mut source) = linked("halves");
+        let (dir, mut source) = linked();
 
         for (text, jobs) in [("", 0), ("@daily echo half", 1)] {
-            fs::write(dir.join("first"), text).unwrap();
+            fs::write(dir.path().join("first"), text).unwrap();
             assert_eq!(reads(&mut source), [(UNFINISHED_POLLS, Some(jobs))], "{text:?}");
         }
-        fs::remove_dir_all(dir).unwrap();
     }
 }

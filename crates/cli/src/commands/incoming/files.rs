@@ -2,11 +2,12 @@
 
 use crate::os;
 use anyhow::Context as _;
-use roundelay::file::Staged;
+use roundelay::file;
 use roundelay_program::Usage;
 use std::{
-    fs::{self, File},
+    fs::{self, File, Permissions},
     io::{self, Seek as _, Write as _},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -18,7 +19,6 @@ pub(super) fn create_dir(dir: &Path) -> Result<(), Usage> {
 }
 
 /// Saves a message, and returns its path. A file with other content is never replaced.
-/// Other programs read these files, so the umask decides their permissions, as with `> FILE`.
 pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<PathBuf> {
     let mut path = dir.join(name);
     let mut number = 0;
@@ -26,10 +26,21 @@ pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<Pat
         number += 1;
         path = dir.join(format!("{name}.{number}"));
     }
-    let temporary = dir.join(format!(".{name}.{}", std::process::id()));
-    let saved = Staged::shared(temporary, &path, content).and_then(Staged::commit);
-    saved.with_context(|| format!("cannot write {}", path.display()))?;
+
+    write(dir, &path, content).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
+}
+
+/// Creates a file in `dir`, which is complete even after a crash.
+fn write(dir: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
+    // Other programs read these files, so the umask decides their permissions, as with `> FILE`.
+    let permissions = Permissions::from_mode(0o666);
+    let mut staged = tempfile::Builder::new().permissions(permissions).tempfile_in(dir)?;
+    staged.as_file_mut().write_all(content)?;
+    staged.as_file().sync_data()?;
+
+    staged.persist(path)?;
+    file::sync_name(path)
 }
 
 /// An unlinked file with this content. Unlike a pipe, it stays complete if this process is killed.

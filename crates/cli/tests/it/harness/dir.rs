@@ -1,14 +1,15 @@
 //! The working directory of a test, and the commands that run in it.
 
 use super::{Ended, Process, free_ports};
+use roundelay_program::output::shell_word;
 use serde_json::{Value, json};
 use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
     process::Command,
-    sync::atomic::{AtomicU32, Ordering},
 };
+use tempfile::TempDir;
 
 /// The program under test.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_roundelay");
@@ -17,15 +18,11 @@ pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_roundelay");
 pub(crate) const IN_MEMORY: &str = "ROUNDELAY_IN_MEMORY";
 
 /// A temporary directory. Its methods take command lines, which [`words`] splits.
-pub(crate) struct Dir(PathBuf);
+pub(crate) struct Dir(TempDir);
 
 impl Dir {
     pub(crate) fn new() -> Self {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(TempDir::with_prefix_in("t", env!("CARGO_TARGET_TMPDIR")).unwrap())
     }
 
     /// A directory whose node files list these names with free ports.
@@ -46,11 +43,11 @@ impl Dir {
     }
 
     pub(crate) fn path(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 
     pub(crate) fn join(&self, name: &str) -> PathBuf {
-        self.0.join(name)
+        self.path().join(name)
     }
 
     pub(crate) fn write(&self, name: &str, content: impl AsRef<[u8]>) {
@@ -68,7 +65,7 @@ impl Dir {
     /// unless the test has settings of its own.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>, line: &str) -> Command {
         let mut command = Command::new(program);
-        command.args(words(line)).current_dir(&self.0);
+        command.args(words(line)).current_dir(self.path());
         for name in ["RUST_LOG", "ROUNDELAY_LOG", "ROUNDELAY_LOG_FORMAT"] {
             command.env_remove(name);
         }
@@ -132,10 +129,9 @@ impl Dir {
     }
 }
 
-impl Drop for Dir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// A path or a text as one word of a shell script.
+pub(crate) fn quoted(word: impl AsRef<OsStr>) -> String {
+    shell_word(word.as_ref().to_str().unwrap())
 }
 
 /// Splits a command line at blanks. Single quotes enclose one word. Everything after the first

@@ -1,7 +1,7 @@
 //! A reader skips no message because its handler has failed, unless the user asks for that.
 
 use super::{agents, handle};
-use crate::harness::{Group, Process, secs, wait_until};
+use crate::harness::{Group, Process, quoted, secs, wait_until};
 use serde_json::Value;
 
 /// Logs each message that it accepts. It refuses `bad` until the file `repaired` exists.
@@ -31,7 +31,7 @@ fn wait_failure(reader: &mut Process) -> Value {
 }
 
 fn skip(group: &Group, failure: &Value) {
-    group.dir.shell(&format!("touch '{}'", failure["skip_file"].as_str().unwrap()));
+    group.dir.shell(&format!("touch {}", quoted(failure["skip_file"].as_str().unwrap())));
 }
 
 #[test]
@@ -222,11 +222,12 @@ fn only_a_file_of_the_user_or_of_root_skips() {
     first.expect_exit(1);
 
     let file = failure["skip_file"].as_str().unwrap();
-    group.dir.shell(&format!("touch own; ln -s \"$PWD/own\" '{file}'"));
+    let word = quoted(file);
+    group.dir.shell(&format!("touch own; ln -s \"$PWD/own\" {word}"));
     once().expect_exit(1);
 
     // Only root can give a file to another user.
-    group.dir.shell(&format!("rm '{file}'; [ $(id -u) != 0 ] || install -o 65534 own '{file}'"));
+    group.dir.shell(&format!("rm {word}; [ $(id -u) != 0 ] || install -o 65534 own {word}"));
     once().expect_exit(1);
 }
 

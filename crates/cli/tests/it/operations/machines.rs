@@ -3,7 +3,7 @@
 use crate::harness::{
     Process, SOON, assert_within, end_all, is_available,
     machines::{Machines, address},
-    most_rounds, secs, wait_until,
+    most_rounds, quoted, secs, wait_until,
 };
 use serde_json::Value;
 use std::{mem, time::Instant};
@@ -71,7 +71,7 @@ fn remote_access_requires_the_key() {
         return;
     }
     let mut agent = member(&machines, 1, &format!("{KEY} --public-metrics"));
-    let python = |script: &str| machines.shell(2, &format!("python3 -c '{script}'")).line();
+    let python = |script: &str| machines.shell(2, &format!("python3 -c {}", quoted(script))).line();
     for (path, status) in [("/livez", "200"), ("/", "403"), ("/api/members", "403")] {
         let get = format!(
             "import http.client as h; c = h.HTTPConnection(\"10.0.0.4\", 7464)

@@ -7,7 +7,7 @@ use super::{
     trio::{Kind, NAMES, Trio},
     witness,
 };
-use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
+use crate::harness::{Dir, Process, all_receive, end_all, json_lines, quoted};
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
@@ -109,9 +109,9 @@ fn pack(dir: &Path, what: &[&str], name: &Path) {
 
     let packed = name.with_extension("tar.gz");
     Dir::new().shell(&format!(
-        "tar --owner=0 --group=0 --numeric-owner --dereference -czf '{}' -C '{}' {}",
-        packed.display(),
-        dir.display(),
+        "tar --owner=0 --group=0 --numeric-owner --dereference -czf {} -C {} {}",
+        quoted(packed),
+        quoted(dir),
         what.join(" ")
     ));
 }

@@ -5,7 +5,7 @@ use super::{
     trio::{Kind, NAMES, Trio},
 };
 use crate::{
-    harness::{Dir, PROGRAM},
+    harness::{Dir, PROGRAM, quoted},
     replay::entries,
 };
 use roundelay_core::{Input, stack::Message};
@@ -108,7 +108,7 @@ pub(super) fn unpack<Values: DeserializeOwned>(path: &Path) -> (Values, Dir) {
     let values = toml::from_str(&fs::read_to_string(path).unwrap()).unwrap();
 
     let dir = Dir::new();
-    dir.shell(&format!("tar -xzf '{}'", path.with_extension("tar.gz").display()));
+    dir.shell(&format!("tar -xzf {}", quoted(path.with_extension("tar.gz"))));
     (values, dir)
 }
 

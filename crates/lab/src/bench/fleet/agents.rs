@@ -1,10 +1,7 @@
 //! The processes of a fleet. They share a file of machines, a key and a command line.
 
 use super::calls::{self, eventually};
-use crate::{
-    bench::processes::temporary_key,
-    machine::{self, TempDir},
-};
+use crate::{bench::processes::temporary_key, machine};
 use anyhow::{Context as _, bail};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use roundelay::{file, roles::SIZE_DEFAULT};
@@ -17,6 +14,7 @@ use std::{
     path::PathBuf,
     process::Stdio,
 };
+use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 /// The command line of every agent. Its name, which would be the host name, is in its environment.
@@ -54,7 +52,7 @@ impl Agents {
         machine::raise_file_limit();
 
         let (_, dir) = temporary_key()?;
-        let logs = logs.unwrap_or_else(|| dir.0.clone());
+        let logs = logs.unwrap_or_else(|| dir.path().into());
         fs::create_dir_all(&logs)
             .map_err(|error| Usage(format!("--logs: cannot create {}: {error}", logs.display())))?;
         Ok(Self { running: Vec::new(), dir, logs, started: 0 })
@@ -88,7 +86,7 @@ impl Agents {
         let known = self.running.iter().map(|agent| (&agent.name, &agent.address));
         let machines = known.chain(names.iter().zip(&addresses));
         let lines: Vec<String> = machines.map(|(name, at)| format!("{name} {at}\n")).collect();
-        file::replace(&self.dir.0.join("machines.txt"), lines.concat().as_bytes())
+        file::replace(&self.dir.path().join("machines.txt"), lines.concat().as_bytes())
             .context("cannot write the file of machines")?;
 
         for (name, address) in names.into_iter().zip(addresses.clone()) {
@@ -160,7 +158,7 @@ impl Agents {
     }
 
     fn spawn(&self, name: &str) -> anyhow::Result<Child> {
-        let home = self.dir.0.join(name);
+        let home = self.dir.path().join(name);
         fs::create_dir(&home)?;
         let log = File::create(self.log(name))?;
 

@@ -8,12 +8,12 @@ use crate::{
         processes::temporary_key,
         progress::Progress,
     },
-    machine::{self, TempDir},
-    node_name,
+    machine, node_name,
 };
 use anyhow::Context;
 use roundelay::{Gossip, Node, Rumors, Topic, core::gossip::Status};
 use std::{future, io, ops::Range, sync::Arc, thread, time::Duration};
+use tempfile::TempDir;
 use tokio::{
     runtime::{self, Handle},
     time::{Instant, sleep, timeout},

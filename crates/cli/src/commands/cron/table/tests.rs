@@ -1,5 +1,5 @@
 use super::*;
-use std::{env, fs, process};
+use std::fs;
 
 const SAMPLE: &str = "\
 # Nächtliche Läufe
@@ -92,12 +92,11 @@ fn line_ends_and_blanks_change_no_job() {
 
 #[test]
 fn file_is_decoded_or_refused_with_the_cause() {
-    let path = env::temp_dir().join(format!("roundelay-crontab-{}", process::id()));
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("crontab");
     let read = |bytes: &[u8]| {
         fs::write(&path, bytes).unwrap();
-        let table = Table::read(&path);
-        fs::remove_file(&path).unwrap();
-        table
+        Table::read(&path)
     };
 
     let marked = format!("\u{feff}{SAMPLE}");
@@ -109,7 +108,7 @@ fn file_is_decoded_or_refused_with_the_cause() {
     assert_remark(&read(b"\n@daily echo \xe4").unwrap_err(), Some(2), "not UTF-8");
     assert_remark(&read(b"#\0 \0\n\0").unwrap_err(), Some(1), "NUL");
     assert_remark(&Table::read(Path::new("/dev/zero")).unwrap_err(), Some(1), "larger than");
-    assert_remark(&Table::read(&path).unwrap_err(), None, "cannot read");
+    assert_remark(&Table::read(&dir.path().join("missing")).unwrap_err(), None, "cannot read");
 }
 
 #[test]
