@@ -3,34 +3,36 @@
 pub(crate) mod absent;
 mod exercise;
 mod listing;
+mod recovery;
+mod short_names;
+mod views;
 mod waiting;
-mod wording;
 
 pub(crate) use exercise::Exercise;
 pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
+pub(crate) use recovery::{Recovery, force, report_recovery};
+pub(crate) use views::{describe_change, describe_view, view_name};
 pub(crate) use waiting::{Wait, Waiting};
-pub(crate) use wording::{describe_change, describe_view, view_name};
 
 use crate::{
     args::Shared,
     input::{Cancelled, Input},
-    report::RECOVERED,
+    report::ClassicReport,
     screen::line::fit,
 };
-use futures_util::future::{BoxFuture, FutureExt};
-use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
+use roundelay::{Builder, Events, Node, Rumors};
 use roundelay_client::address::is_loopback;
 use roundelay_program::{
     Shutdown, Usage,
     args::Security,
     files::{self, Peer, Peers},
     generator::Texts,
-    node::{Context, check_recording, launch, refusing_link, with_record},
-    output::{Message, Output, Report, Reword as _, Rumor, escape},
+    node::{Context, check_recording, launch, with_record},
+    output::{Message, Output, PeerLine, Report, Rumor, escape},
 };
+use short_names::{ShortNames, wrap};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::time::timeout;
-use wording::{Wording, wrap};
 
 /// How long a prompt waits for earlier output to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
@@ -44,24 +46,23 @@ pub(crate) struct Console {
     pub(crate) input: Input,
     pub(crate) output: Output,
     pub(crate) shutdown: Shutdown,
-    pub(crate) wording: Arc<Wording>,
+    pub(crate) names: Arc<ShortNames>,
 }
 
 impl Console {
     pub(crate) fn new(input: Input, output: Output, shutdown: Shutdown) -> Self {
-        let wording = Arc::new(Wording::new(input.has_editor()));
-        Self { input, output, shutdown, wording }
+        Self { input, output, shutdown, names: Arc::default() }
     }
 
     /// Prints an ordered message.
     pub(crate) async fn show_message(&self, message: Message) {
         if !self.input.has_editor() {
-            return self.output.verbatim().report(Report::Delivered(message)).await;
+            return self.output.report(Report::Delivered(message)).await;
         }
 
         let Message { position, time, sender, text, .. } = message;
         let margin = format!("{position:>5}  ");
-        let sender = self.wording.colored(&sender);
+        let sender = self.names.colored(&sender);
         let time = format!("\x1b[2m(time {time})\x1b[0m");
         let line = format!("\x1b[2m{margin}\x1b[0m{sender}: {}   {time}", escape(&text));
         self.output.bytes((wrap(&line, margin.len()) + "\n").into()).await;
@@ -70,17 +71,24 @@ impl Console {
     /// Prints a rumor.
     pub(crate) async fn show_rumor(&self, rumor: Rumor) {
         if !self.input.has_editor() {
-            return self.output.verbatim().report(Report::Rumor(rumor)).await;
+            return self.output.report(Report::Rumor(rumor)).await;
         }
 
-        let origin = self.wording.colored(&rumor.origin);
-        let line = rumor.describe().replacen(&escape(&rumor.origin), &origin, 1);
+        let line = rumor.describe_from(&self.names.colored(&rumor.origin));
         self.output.bytes((wrap(&line, 2) + "\n").into()).await;
+    }
+
+    /// Prints the answer to `/peers`.
+    pub(crate) async fn show_peers(&self, mut peers: Vec<PeerLine>) {
+        for peer in &mut peers {
+            peer.name = self.output.label(&peer.name);
+        }
+        self.output.report(ClassicReport::Peers { peers }).await;
     }
 
     /// Replaces the short names in a typed list with whole ones.
     pub(crate) fn whole_names(&self, list: &str) -> String {
-        let names = self.wording.names();
+        let names = self.names.known();
         split_names(list).map(|typed| names.whole(typed)).collect::<Vec<_>>().join(",")
     }
 
@@ -156,7 +164,7 @@ impl Console {
         }
     }
 
-    /// Starts the node called `name` and reports that it is ready. From here on, the output is reworded.
+    /// Starts the node called `name` and reports that it is ready. From here on, a terminal gets short names.
     pub(crate) async fn start(
         &mut self,
         exercise: Exercise,
@@ -174,30 +182,20 @@ impl Console {
         let (node, events, rumors) =
             launch(peers, name, listen.as_deref(), security, configure).await?;
 
-        self.wording.names().learn(peers.list.iter().map(|peer| peer.name.as_str()));
-        self.wording.keep_file(&peers.file);
-        self.output = self.output.reworded(self.wording.clone());
+        self.names.known().learn(peers.list.iter().map(|peer| peer.name.as_str()));
+        if self.input.has_editor() {
+            self.output = self.output.on_screen(self.names.clone());
+        }
         self.context().ready(&node, peers, security).await;
         Ok((node, events, rumors, Waiting::new(exercise)))
     }
 }
 
-/// Reads the list of peers.
-pub(crate) fn read_peers(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
-    Peers::read(path, own).map_err(|error| reworded(error, path))
-}
-
 /// Reads the list of peers for a program that makes a group of them.
 pub(crate) fn read_group(path: &Path, own: Option<&str>) -> Result<Peers, Usage> {
-    let peers = read_peers(path, own)?;
-    peers.check_group().map_err(|error| reworded(error, path))?;
+    let peers = Peers::read(path, own)?;
+    peers.check_group()?;
     Ok(peers)
-}
-
-fn reworded(Usage(reason): Usage, path: &Path) -> Usage {
-    let wording = Wording::default();
-    wording.keep_file(&path.to_string_lossy());
-    Usage(wording.reword(&reason))
 }
 
 /// Looks up a name that the user has typed.
@@ -226,31 +224,6 @@ fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
          FILE with a key from `roundelay key generate`, or --insecure if you trust everybody on this network",
         peers.file
     )))
-}
-
-/// A recovery without quorum in progress.
-pub(crate) type Recovery = BoxFuture<'static, Result<View, ForceError>>;
-
-/// Starts a recovery without these nodes.
-pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
-    let parse = |name| Name::new(name).map_err(|_| format!("{name:?} is not a valid name"));
-    let dead = split_names(names).map(parse).collect::<Result<Vec<Name>, String>>()?;
-    if dead.is_empty() {
-        return Err("name the peers that are switched off for good, separated by commas".into());
-    }
-    if let Some(FailedLink { address, reason, .. }) = refusing_link(node, &dead) {
-        return Err(format!("force refused: {address} still answers, but {reason}"));
-    }
-    let node = node.clone();
-    Ok(async move { node.force(dead).await }.boxed())
-}
-
-/// Reports the result of a recovery. The new view is reported by its own event.
-pub(crate) async fn report_recovery(result: Result<View, ForceError>, output: &Output) {
-    match result {
-        Ok(_) => output.note(RECOVERED).await,
-        Err(error) => output.error(format!("force refused: {error}")).await,
-    }
 }
 
 /// Splits a line into its first word and the rest.

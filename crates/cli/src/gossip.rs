@@ -20,7 +20,7 @@ use roundelay_program::{
     files::Peers,
     generator::{Generator, Texts},
     node::{Monitor, Program, Timer},
-    output::{PeerState, Rumor},
+    output::{PeerState, Rumor, counted},
 };
 use setup::{Setup, Topology};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
@@ -116,8 +116,8 @@ struct Gossiper {
 enum Step {
     Rumor(Result<roundelay::Rumor, Lagged>),
     Sent(Sent),
-    /// The answer to `/nodes`.
-    Counted(String),
+    /// The nodes that have answered `/nodes`.
+    Counted(Vec<String>),
     /// It is time to check again whether the program is done.
     Confirm,
     /// The line about the current wait is due.
@@ -150,7 +150,7 @@ impl Program for Gossiper {
         Some(tokio::select! {
             rumor = self.rumors.next() => Step::Rumor(rumor?),
             sent = self.outbox.sent() => Step::Sent(sent),
-            text = self.census.result() => Step::Counted(text),
+            names = self.census.result() => Step::Counted(names),
             () = self.confirm.expired() => Step::Confirm,
             () = self.waiting.due.expired() => Step::Waiting,
             command = self.console.input.command("/quit", full) => Step::Command(command),
@@ -166,7 +166,11 @@ impl Program for Gossiper {
                 }
                 self.outbox.on_sent(sent, &self.console.output).await;
             }
-            Step::Counted(text) => self.console.output.line(text).await,
+            Step::Counted(names) => {
+                let output = &self.console.output;
+                let count = counted(names.len(), "peer");
+                output.line(format!("{count} answered: {}", output.labels(names).join(", "))).await;
+            }
             Step::Confirm => {}
             Step::Waiting => {
                 let wait = self.wait();
@@ -185,7 +189,7 @@ impl Program for Gossiper {
     async fn on_event(&mut self, event: Event) {
         match event {
             Event::Member { name, address, state } => {
-                self.console.wording.names().learn([name.as_str()]);
+                self.console.names.known().learn([name.as_str()]);
                 let id = self.monitor.book.learn(&name, address);
                 self.monitor.book.note(id, &name, state.into(), &self.console.output).await;
                 if state != MemberState::Alive {
@@ -262,7 +266,7 @@ impl Gossiper {
             ("/nodes", "") => self.census.ask(),
             ("/rumors", "") => {
                 let short = |it: &Rumor| Rumor {
-                    origin: self.console.wording.short(&it.origin),
+                    origin: self.console.output.label(&it.origin),
                     ..it.clone()
                 };
                 let rumors = self.recent.iter().map(short).collect();
@@ -280,7 +284,7 @@ impl Gossiper {
             let remedy = "start the new peer with --join, too";
             return Err(format!("with --join, peers find their neighbors themselves; {remedy}"));
         };
-        let node = self.console.wording.names().whole(node.trim()).to_owned();
+        let node = self.console.names.known().whole(node.trim()).to_owned();
         let (peer, address) = parse_neighbor(&node, self.node.name().as_str(), &self.peers)?;
         if neighbors.contains(&peer.id()) {
             return Err(format!("{peer} is already a neighbor"));
@@ -332,13 +336,13 @@ impl Gossiper {
             let named: Vec<String> = named.iter().map(|id| self.monitor.name(*id)).collect();
             peers.retain(|peer| peer.state != PeerState::Down || named.contains(&peer.name));
         }
-        self.console.output.report(ClassicReport::Peers { peers }).await;
+        self.console.show_peers(peers).await;
     }
 
     async fn on_status(&self) {
         let status = self.node.status().await.gossip.unwrap_or_default();
         let usage = self.node.gossip_usage().await;
-        let name = |(id, _): &(NodeId, bool)| self.monitor.name(*id);
+        let name = |(id, _): &(NodeId, bool)| self.monitor.label(*id);
         let report = RumorStatus {
             neighbors: status.neighbors.iter().map(name).collect(),
             waiting: self.outbox.waiting(),

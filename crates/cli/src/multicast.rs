@@ -293,7 +293,7 @@ impl Order {
             return Wait::for_peers(wait.members, " to pass on earlier messages");
         };
 
-        let sender = self.console.wording.short(&next.sender);
+        let sender = self.console.output.label(&next.sender);
         let text = fit(&String::from_utf8_lossy(&next.payload), PREVIEW_WIDTH);
         let of_all = if wait.count > 1 { format!(" of {}", wait.count) } else { String::new() };
         let rest = format!("; next{of_all} is {sender}: {} (time {})", text.trim_end(), next.time);
@@ -302,11 +302,17 @@ impl Order {
 
     fn describe_start(&self, view: &View) -> String {
         let listed = self.peers.list.iter().map(|peer| &peer.name);
-        let absent = join_with_and(listed.filter(|name| view.position(name.id()).is_none()));
+        let absent = listed.filter(|name| view.position(name.id()).is_none());
+
+        let output = &self.console.output;
+        let absent = join_with_and(output.labels(absent));
         if absent.is_empty() {
-            return format!("all peers are connected: {}", member_names(view).join(", "));
+            return format!(
+                "all peers are connected: {}",
+                output.labels(member_names(view)).join(", ")
+            );
         }
-        format!("started without {absent}; {}", describe_view(view))
+        format!("started without {absent}; {}", describe_view(view, output))
     }
 
     async fn on_refused(&self, error: &bootstrap::StartError) {
@@ -317,10 +323,7 @@ impl Order {
 
     async fn on_command(&mut self, line: &str) {
         match split_command(line) {
-            ("/peers", "") => {
-                let peers = self.monitor.book.lines(|_| None);
-                self.console.output.report(ClassicReport::Peers { peers }).await;
-            }
+            ("/peers", "") => self.console.show_peers(self.monitor.book.lines(|_| None)).await,
             ("/clock", "") => self.on_clock().await,
             ("/queue", "") => {
                 self.on_queue().await;
@@ -409,7 +412,9 @@ impl Order {
         let Installed { view, joins, loss, position: _ } = installed;
         let shown = match describe_change(&self.monitor, view) {
             Some(change) => change,
-            None if *joins => format!("joined the group; {}", describe_view(view)),
+            None if *joins => {
+                format!("joined the group; {}", describe_view(view, &self.console.output))
+            }
             None => self.describe_start(view),
         };
         let before = self.monitor.show_view(view, shown).await;
@@ -435,7 +440,7 @@ impl Order {
 
     async fn on_clock(&self) {
         let status = self.node.status().await.order.unwrap_or_default();
-        let member = |&(id, time)| MemberClock { name: self.monitor.name(id), time };
+        let member = |&(id, time)| MemberClock { name: self.monitor.label(id), time };
         let members = status.clocks.iter().map(member).collect();
         let clock = Clock { time: status.clock, position: status.position, members };
         self.console.output.report(ClassicReport::Clock(clock)).await;
@@ -450,7 +455,7 @@ impl Order {
             return self.console.output.line(text).await;
         }
         let status = self.node.status().await.order.unwrap_or_default();
-        let name = |id: &NodeId| self.console.wording.short(&self.monitor.name(*id));
+        let name = |id: &NodeId| self.monitor.label(*id);
         let messages = status.queue.iter().map(|waiting| Queued {
             time: waiting.time,
             sender: name(&waiting.sender),
@@ -473,7 +478,7 @@ impl Order {
 
     async fn on_history(&self) {
         let history = self.node.history().await;
-        let short = |it: Message| Message { sender: self.console.wording.short(&it.sender), ..it };
+        let short = |it: Message| Message { sender: self.console.output.label(&it.sender), ..it };
         let messages = history.iter().map(|delivery| short(self.message(delivery))).collect();
         self.console.output.verbatim().report(ClassicReport::History { messages }).await;
     }

@@ -15,7 +15,7 @@ pub(crate) use classic::{
 pub(crate) use group::AgentStatus;
 pub(crate) use holds::{HoldLine, HoldsLine, UnlockReport, unlock_command};
 pub(crate) use jobs::{JobLine, row as job_row};
-pub(crate) use locks::{LockLine, LockReport};
+pub(crate) use locks::{LockLine, LockReport, fencing_token, got_lock, lost_lock, released_lock};
 pub(crate) use members::{Detail, MemberLine, MemberList, Promotion, Role};
 pub(crate) use size::SizeLine;
 pub(crate) use values::{ValueEffect, ValueLine};
@@ -24,10 +24,6 @@ use crate::config::Setting;
 use roundelay_client::api::v1;
 use roundelay_program::output::{Printable, align, counted, escape, first_names, shell_word};
 use serde::{Serialize, Serializer};
-
-/// The message after a recovery without quorum.
-pub(crate) const RECOVERED: &str = "the group continues without the members that you named. If one of them is still \
-    running, there are now two groups, until they meet and one gives way";
 
 /// The most items of a list that are shown.
 const LIST_MAX: usize = 100;

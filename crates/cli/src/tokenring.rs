@@ -11,7 +11,10 @@ use crate::{
         describe_change, force, report_recovery, split_command, unknown_command, view_name,
     },
     input::Command,
-    report::{ClassicReport, LockReport, RingStatus, circle},
+    report::{
+        ClassicReport, LockReport, RingStatus, circle, fencing_token, got_lock, lost_lock,
+        released_lock,
+    },
 };
 use announcements::{Announcements, FileDifference, LockState};
 use futures_util::future::{BoxFuture, FutureExt};
@@ -203,7 +206,7 @@ impl Program for Ring {
             }
             Event::Founding(bootstrap::Event::WaitingFor(names)) => self.on_waiting(names).await,
             Event::Lock(tokenring::Event::Token { view, hop, from }) => {
-                let from = self.monitor.name(from);
+                let from = self.monitor.label(from);
                 self.console.output.report(ClassicReport::Token { view, hop, from }).await;
             }
             Event::Lock(tokenring::Event::WaitingFor(peer)) => {
@@ -285,7 +288,8 @@ impl Ring {
     async fn on_absent(&mut self) {
         if self.starting.is_some() && self.monitor.view.is_none() {
             let may_start = self.args.data_dir.is_none();
-            let question = self.absent.question(&self.setup.peers, may_start);
+            let label = |name: &str| self.console.output.label(name);
+            let question = self.absent.question(&self.setup.peers, may_start, label);
             self.console.hint(&question).await;
         }
     }
@@ -295,7 +299,8 @@ impl Ring {
         if absent.is_empty() {
             output.note("still waiting for them; the ring starts when they are there").await;
         } else {
-            output.note(format!("starting without {}…", join_with_and(&absent))).await;
+            let names = join_with_and(output.labels(&absent));
+            output.note(format!("starting without {names}…")).await;
             self.start_without(absent);
         }
     }
@@ -338,7 +343,8 @@ impl Ring {
                 self.fence = (fence, describe_fence(view.as_ref(), fence));
                 let lock = guard.lock().to_string();
                 let waited_ms = since.elapsed().as_secs_f64() * 1e3;
-                self.report_fence(LockReport::Acquired { lock, fence, waited_ms }, fence).await;
+                let text = got_lock(&self.shown_fence(fence), waited_ms);
+                self.show(LockReport::Acquired { lock, fence, waited_ms }, text).await;
                 self.announcements.announce(LockState::Holds);
                 Lock::Held(guard)
             }
@@ -355,13 +361,14 @@ impl Ring {
         if let Lock::Held(guard) = &self.lock
             && !guard.is_valid()
         {
-            let reason = guard.lost().now_or_never().unwrap_or(Loss::LeaseEnded).to_string();
+            let loss = guard.lost().now_or_never().unwrap_or(Loss::LeaseEnded);
             let lock = guard.lock().to_string();
             let fence = guard.fence();
             // The guard is dropped after the report.
             let _held = std::mem::replace(&mut self.lock, Lock::Free);
             self.announcements.announce(LockState::Idle);
-            self.report_fence(LockReport::Lost { lock, fence, reason }, fence).await;
+            let text = lost_lock(&self.shown_fence(fence), describe_loss(loss));
+            self.show(LockReport::Lost { lock, fence, reason: loss.to_string() }, text).await;
         }
     }
 
@@ -380,25 +387,21 @@ impl Ring {
 
     /// Describes a fence for users.
     fn shown_fence(&self, fence: u64) -> String {
-        if self.fence.0 == fence { self.fence.1.clone() } else { format!("fencing token {fence}") }
+        if self.fence.0 == fence { self.fence.1.clone() } else { fencing_token(fence) }
     }
 
-    /// Prints a report. The text for people describes the fence.
-    async fn report_fence(&self, report: impl Printable, fence: u64) {
+    /// Prints a report as JSON, or this text for people.
+    async fn show(&self, report: impl Printable, text: String) {
         let output = &self.console.output;
-        if !output.is_human() {
-            return output.report(report).await;
-        }
-        let plain = format!("fencing token {fence}");
-        let shown = self.shown_fence(fence);
-        output.note(report.describe().replacen(&plain, &shown, 1)).await;
+        if output.is_human() { output.note(text).await } else { output.report(report).await }
     }
 
     /// Prints the release before performing it, so that no node prints the next grant earlier.
     async fn release(&self, guard: Guard) {
         let lock = guard.lock().to_string();
         let fence = guard.fence();
-        self.report_fence(LockReport::Released { lock, fence }, fence).await;
+        self.show(LockReport::Released { lock, fence }, released_lock(&self.shown_fence(fence)))
+            .await;
         self.console.output.flush().await;
         guard.release().await;
     }
@@ -425,7 +428,8 @@ impl Ring {
 
     async fn on_view(&mut self, view: &View) {
         let change = describe_change(&self.monitor, view);
-        let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&ring_order(view))));
+        let ring = self.console.output.labels(ring_order(view));
+        let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&ring)));
         if let Some(before) = self.monitor.show_view(view, shown).await {
             let gone = before.members.iter().filter(|member| view.position(member.id).is_none());
             gone.for_each(|member| self.announcements.forget(member.name.as_str()));
@@ -444,7 +448,7 @@ impl Ring {
         let status = status.lock.unwrap_or_default();
         let default = LockName::default_lock();
         let lock = status.locks.iter().find(|lock| lock.lock == default);
-        let name = |id| self.monitor.name(id);
+        let name = |id| self.monitor.label(id);
         let report = RingStatus {
             started: self.monitor.view.is_some() || self.monitor.is_outside,
             view: self.node.view().map(|view| view.number),
@@ -462,17 +466,21 @@ impl Ring {
         };
         // The state of the whole ring comes before that of this node.
         if self.monitor.view.is_some() {
-            self.console.hint(&self.announcements.describe_lock()).await;
+            self.console.hint(&self.announcements.describe_lock(&self.console.output)).await;
         }
-        self.report_fence(ClassicReport::RingStatus(report), self.fence.0).await;
+        let text = report.describe(|fence| self.shown_fence(fence));
+        self.show(ClassicReport::RingStatus(report), text).await;
         self.monitor.explain_wait().await;
     }
 
     async fn on_ring(&self) {
         let started = self.monitor.view.is_some();
         let members = self.monitor.view.as_ref().map_or_else(|| self.setup.members(), ring_order);
-        let next = self.setup.next.clone();
-        self.console.output.report(ClassicReport::Ring { members, started, next }).await;
+
+        let output = &self.console.output;
+        let members = output.labels(members);
+        let next = output.label(&self.setup.next);
+        output.report(ClassicReport::Ring { members, started, next }).await;
     }
 
     /// Releases the lock and leaves the ring.
@@ -513,7 +521,19 @@ fn describe_fence(view: Option<&View>, fence: u64) -> String {
         Some((view @ 2.., Some(number))) => {
             format!("{}, no. {number}: fencing token {fence}", view_name(view))
         }
-        _ => format!("fencing token {fence}"),
+        _ => fencing_token(fence),
+    }
+}
+
+/// Tells the user of a peer why the lock is lost.
+fn describe_loss(loss: Loss) -> &'static str {
+    match loss {
+        Loss::LeaseEnded => {
+            "the lease expired, because this peer could not reach a majority of the group"
+        }
+        Loss::Excluded => "the group removed this peer",
+        Loss::Elsewhere => "the lock moved to another peer when the group changed",
+        Loss::Stopped => "this peer has stopped",
     }
 }
 

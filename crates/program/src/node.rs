@@ -54,7 +54,7 @@ impl Context {
             self.output.stderr_line(format!("{warning} {address} can join the group")).await;
         }
 
-        let ready = Report::Ready { node: name.into(), listen: address.to_string() };
+        let ready = Report::Ready { node: self.output.label(name), listen: address.to_string() };
         self.output.report(ready).await;
 
         if is_loopback(address.ip()) {

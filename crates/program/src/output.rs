@@ -76,13 +76,16 @@ pub struct Output {
     lines: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
-    wording: Option<Arc<dyn Reword>>,
+    screen: Option<Arc<dyn Screen>>,
 }
 
-/// Adapts the sentences that several programs share to the users of one program.
-pub trait Reword: Debug + Send + Sync {
-    /// Returns the text to print. `text` is escaped already.
-    fn reword(&self, text: &str) -> String;
+/// A terminal with little room, on which people read the output.
+pub trait Screen: Debug + Send + Sync {
+    /// Returns the short form of the name of a node.
+    fn label(&self, name: &str) -> String;
+
+    /// Breaks a line that is too long. It is escaped already.
+    fn wrap(&self, line: &str) -> String;
 }
 
 /// Prints a text above the line that a user is typing.
@@ -102,7 +105,7 @@ impl Output {
             .spawn(move || writer::run(queue, printer, for_writer))
             .expect("the system can start a thread");
 
-        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared, wording: None }
+        Self { format, lines, room: Arc::new(Semaphore::new(ROOM_KIB)), shared, screen: None }
     }
 
     /// Passes each line to `print`, in a task instead of a thread. So `print` must not block.
@@ -123,7 +126,7 @@ impl Output {
             lines,
             room: Arc::new(Semaphore::new(ROOM_KIB)),
             shared: Arc::default(),
-            wording: None,
+            screen: None,
         }
     }
 
@@ -134,16 +137,26 @@ impl Output {
         (Self::to(Format::Human, move |text| drop(sender.send(text))), lines)
     }
 
-    /// Returns an output that rewords its texts for people. Do not use it for the texts of users.
+    /// Returns an output that fits its lines and its [labels](Self::label) to this screen.
     #[must_use]
-    pub fn reworded(&self, wording: Arc<dyn Reword>) -> Self {
-        Self { wording: self.is_human().then_some(wording), ..self.clone() }
+    pub fn on_screen(&self, screen: Arc<dyn Screen>) -> Self {
+        Self { screen: self.is_human().then_some(screen), ..self.clone() }
     }
 
-    /// Returns an output that rewords nothing.
+    /// Returns an output that breaks no lines, for the texts of users.
     #[must_use]
     pub fn verbatim(&self) -> Self {
-        Self { wording: None, ..self.clone() }
+        Self { screen: None, ..self.clone() }
+    }
+
+    /// Returns the name of a node as a message should show it: short on a screen, and otherwise whole.
+    pub fn label(&self, name: &str) -> String {
+        self.screen.as_ref().map_or_else(|| name.into(), |screen| screen.label(name))
+    }
+
+    /// Like [`Self::label`], for several names.
+    pub fn labels(&self, names: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+        names.into_iter().map(|name| self.label(&name.to_string())).collect()
     }
 
     /// The request that ends the program early.
@@ -255,8 +268,8 @@ impl Output {
     }
 
     async fn send(&self, mut line: Line) {
-        if let (Some(wording), Line::Out(text) | Line::Err(text)) = (&self.wording, &mut line) {
-            *text = wording.reword(text);
+        if let (Some(screen), Line::Out(text) | Line::Err(text)) = (&self.screen, &mut line) {
+            *text = text.lines().map(|line| screen.wrap(line)).collect::<Vec<_>>().join("\n");
         }
 
         let bytes = match &line {

@@ -24,8 +24,13 @@ impl Absent {
     }
 
     /// Returns the question, or explains why the ring cannot start without these nodes.
-    pub(crate) fn question(&mut self, peers: &Peers, may_start: bool) -> String {
-        let absent = join_with_and(&self.names);
+    pub(crate) fn question(
+        &mut self,
+        peers: &Peers,
+        may_start: bool,
+        label: impl Fn(&str) -> String,
+    ) -> String {
+        let absent = join_with_and(self.names.iter().map(|name| label(name.as_str())));
         let are = if self.names.len() == 1 { "is" } else { "are" };
         let file = &peers.file;
         let remove =
@@ -110,12 +115,10 @@ impl StartWithout {
         }
         check_majority(&absent, &self.peers)?;
 
-        let absent: Vec<String> =
-            absent.iter().map(|it| console.wording.short(it.as_str())).collect();
         Err(format!(
             "name the absent peers, but only if they do not run this program anywhere: `{} {}`",
             self.command,
-            absent.join(",")
+            console.output.labels(absent).join(",")
         ))
     }
 }
@@ -161,24 +164,24 @@ mod tests {
     fn question_names_absent_nodes() {
         let mut absent = Absent { names: names("d e"), ..Absent::default() };
         assert_eq!(absent.answer("y"), None, "nothing was asked");
-        let question = absent.question(&peers(), true);
+        let question = absent.question(&peers(), true, str::to_owned);
         assert!(question.starts_with("d and e are absent. Start without? Only if d and e are not"));
         assert_eq!(absent.answer("hello"), None);
         assert_eq!(absent.answer("Yes"), Some(names("d e")));
         assert_eq!(absent.answer("y"), None, "one answer counts once");
-        absent.question(&peers(), true);
+        absent.question(&peers(), true, str::to_owned);
         assert_eq!(absent.answer("n"), Some(Vec::new()));
     }
 
     #[test]
     fn half_of_the_nodes_are_not_enough() {
         let mut absent = Absent { names: names("c d e"), ..Absent::default() };
-        let text = absent.question(&peers(), true);
+        let text = absent.question(&peers(), true, str::to_owned);
         assert!(
             text.contains("at least 3 of the 5 peers") && text.contains("remove c, d and e from")
         );
         assert_eq!(absent.answer("y"), None);
-        assert!(absent.question(&peers(), false).contains("--data-dir"));
+        assert!(absent.question(&peers(), false, str::to_owned).contains("--data-dir"));
     }
 
     #[test]

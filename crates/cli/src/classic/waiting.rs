@@ -108,7 +108,7 @@ impl Waiting {
         if console.input.has_editor() {
             StatusLine::set(&console.output, fit(&self.line, width).trim_end()).await;
         } else if !self.line.is_empty() && self.age % REPEAT_INTERVALS == 1 {
-            console.output.verbatim().note(&self.line).await;
+            console.output.note(&self.line).await;
         }
         self.due = Timer::after(INTERVAL);
     }
@@ -118,7 +118,7 @@ impl Waiting {
         wait.peers.sort_by_cached_key(|name| self.exercise.remark(name).is_none());
         for name in &mut wait.peers {
             let remark = self.exercise.remark(name).map(|it| format!(" ({it})"));
-            *name = console.wording.short(name) + &remark.unwrap_or_default();
+            *name = console.output.label(name) + &remark.unwrap_or_default();
         }
         wait
     }

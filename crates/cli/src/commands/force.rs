@@ -1,10 +1,13 @@
 //! `roundelay force`: recovers a group that has lost its majority for good.
 
 use super::calls::{response, with_agent};
-use crate::{args::client::Force, report::RECOVERED};
+use crate::args::client::Force;
 use roundelay_client::{api::v1, connection::Agent, waits::Awaited};
 use roundelay_program::output::Output;
 use std::process::ExitCode;
+
+const RECOVERED: &str = "the group continues without the members that you named. If one of them is still running, \
+    there are now two groups, until they meet and one gives way";
 
 pub(super) async fn run(args: Force) -> anyhow::Result<ExitCode> {
     with_agent(&args.call, Awaited::Change, async |agent, output| {

@@ -2,7 +2,7 @@
 
 use crate::classic::publish_hint;
 use roundelay::{Node, Rumor};
-use roundelay_program::{node::Timer, output::counted};
+use roundelay_program::node::Timer;
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},
@@ -55,11 +55,10 @@ impl Census {
         true
     }
 
-    /// Waits for the answers, and lists the nodes that answered. Cancel safe.
-    pub(super) async fn result(&mut self) -> String {
+    /// Waits for the answers, and returns the nodes that answered. Cancel safe.
+    pub(super) async fn result(&mut self) -> Vec<String> {
         self.deadline.expired().await;
-        let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        format!("{} answered: {}", counted(names.len(), "peer"), names.join(", "))
+        self.names.iter().cloned().collect()
     }
 }
 

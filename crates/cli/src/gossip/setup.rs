@@ -2,7 +2,7 @@
 
 use crate::{
     args::{Gossip, StrategyArg},
-    classic::{Console, check_name, find, read_peers},
+    classic::{Console, check_name, find},
 };
 use roundelay::{Name, NodeId, Strategy};
 use roundelay_client::address::Address;
@@ -39,7 +39,7 @@ pub(super) async fn ask(args: &Gossip, console: &mut Console) -> anyhow::Result<
     if let Some(target) = &args.join {
         return joining(args, target, strategy, console).await;
     }
-    let peers = read_peers(&args.identity.machines, args.identity.name())?;
+    let peers = Peers::read(&args.identity.machines, args.identity.name())?;
     check_name(&peers, args.identity.name(), &args.shared)?;
     let (name, neighbors) = ask_names(args, &peers, console).await?;
     let topology = Topology::Neighbors(neighbors.iter().map(|it| NodeId::from_name(it)).collect());
@@ -68,7 +68,7 @@ async fn joining(
     // With both addresses given, the file is not needed.
     let peers = if listen.is_none() || !Address::has_port(target) || args.identity.machines.exists()
     {
-        let read = read_peers(&args.identity.machines, args.identity.name());
+        let read = Peers::read(&args.identity.machines, args.identity.name());
         read.map_err(|Usage(reason)| {
             Usage(format!("{reason}; or do without: --listen HOST:PORT --join HOST:PORT"))
         })?

@@ -52,7 +52,7 @@ impl Starter {
             ));
         }
 
-        let names = join_with_and(&left_out);
+        let names = join_with_and(console.output.labels(&left_out));
         if self.is_first() || left_out.contains(&self.first) {
             self.start(left_out);
         } else {

@@ -1,6 +1,6 @@
 //! The reports of the classic programs: `tokenring`, `gossip` and `multicast`.
 
-use super::{LIST_MAX, names, tenths, tenths_if_any, waited};
+use super::{LIST_MAX, fencing_token, names, tenths, tenths_if_any, waited};
 use roundelay_program::output::{Message, PeerLine, Printable, Rumor, escape, fence_fields};
 use serde::Serialize;
 
@@ -123,7 +123,7 @@ impl Printable for ClassicReport {
         match self {
             Self::Token { hop, from, .. } => format!("token: hop {hop} from {}", escape(from)),
             Self::Ring { members, started, next } => describe_ring(members, *started, next),
-            Self::RingStatus(status) => ring_status(status),
+            Self::RingStatus(status) => status.describe(fencing_token),
             Self::RumorStatus(status) => rumor_status(status),
             Self::Peers { peers } => list(peers, "no peers", describe_peer),
             Self::Rumors { rumors } => list(rumors, "no rumors yet", Rumor::describe),
@@ -147,31 +147,34 @@ fn describe_ring(members: &[String], started: bool, next: &str) -> String {
     format!("not started; peers: {}; next after this one: {}", names(members), escape(next))
 }
 
-fn ring_status(status: &RingStatus) -> String {
-    if status.started && status.view.is_none() {
-        return "the ring was started, and this peer waits to join it".into();
-    }
-    if !status.started {
-        return "the ring has not started; type start at any one peer".into();
-    }
+impl RingStatus {
+    /// The status for people. `name_fence` returns the words for the fencing token.
+    pub(crate) fn describe(&self, name_fence: impl Fn(u64) -> String) -> String {
+        if self.started && self.view.is_none() {
+            return "the ring was started, and this peer waits to join it".into();
+        }
+        if !self.started {
+            return "the ring has not started; type start at any one peer".into();
+        }
 
-    let mut lines = vec![match (status.fence, &status.passed_to) {
-        (Some(fence), _) => format!("you have the lock (fencing token {fence})"),
-        _ if status.token => format!("this peer has the token (hop {})", status.hop),
-        (_, Some(name)) => format!("this peer passed the token on to {}", escape(name)),
-        (_, None) => "this peer has not had the token yet".into(),
-    }];
+        let mut lines = vec![match (self.fence, &self.passed_to) {
+            (Some(fence), _) => format!("you have the lock ({})", name_fence(fence)),
+            _ if self.token => format!("this peer has the token (hop {})", self.hop),
+            (_, Some(name)) => format!("this peer passed the token on to {}", escape(name)),
+            (_, None) => "this peer has not had the token yet".into(),
+        }];
 
-    if status.waiting {
-        lines.push("you are waiting for the lock".into());
+        if self.waiting {
+            lines.push("you are waiting for the lock".into());
+        }
+        if !self.wanted_by.is_empty() {
+            lines.push(format!("wanted by {}", names(&self.wanted_by)));
+        }
+        if let Some(name) = &self.waiting_for {
+            lines.push(format!("waiting for {} to respond", escape(name)));
+        }
+        lines.join("\n")
     }
-    if !status.wanted_by.is_empty() {
-        lines.push(format!("wanted by {}", names(&status.wanted_by)));
-    }
-    if let Some(name) = &status.waiting_for {
-        lines.push(format!("waiting for {} to respond", escape(name)));
-    }
-    lines.join("\n")
 }
 
 fn rumor_status(status: &RumorStatus) -> String {

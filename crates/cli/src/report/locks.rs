@@ -122,23 +122,34 @@ impl LockLine {
     }
 }
 
+/// Names a fence in a sentence, such as the following ones.
+pub(crate) fn fencing_token(fence: u64) -> String {
+    format!("fencing token {fence}")
+}
+
+pub(crate) fn got_lock(fence: &str, waited_ms: f64) -> String {
+    format!("you have the lock ({fence}, waited {})", waited(waited_ms))
+}
+
+pub(crate) fn released_lock(fence: &str) -> String {
+    format!("you released the lock ({fence})")
+}
+
+pub(crate) fn lost_lock(fence: &str, reason: &str) -> String {
+    format!("you have lost the lock ({fence}): {}", escape(reason))
+}
+
 impl Printable for LockReport {
     fn describe(&self) -> String {
         match self {
-            Self::Acquired { fence, waited_ms, .. } => {
-                format!("you have the lock (fencing token {fence}, waited {})", waited(*waited_ms))
-            }
+            Self::Acquired { fence, waited_ms, .. } => got_lock(&fencing_token(*fence), *waited_ms),
             Self::Resumed { fence, .. } => {
                 format!("you still have the lock (fencing token {fence})")
             }
             Self::Detached(hold) => hold.describe("acquired"),
             Self::Renewed(hold) => hold.describe("renewed"),
-            Self::Released { fence, .. } => {
-                format!("you released the lock (fencing token {fence})")
-            }
-            Self::Lost { fence, reason, .. } => {
-                format!("you have lost the lock (fencing token {fence}): {}", escape(reason))
-            }
+            Self::Released { fence, .. } => released_lock(&fencing_token(*fence)),
+            Self::Lost { fence, reason, .. } => lost_lock(&fencing_token(*fence), reason),
             Self::Skipped { job, success, .. } => success.skipped(job),
             Self::Unfinished { job, run, .. } => run.unfinished(job),
             Self::Withheld { job, message, .. } => escape(&format!("skipped {job}: {message}")),

@@ -4,7 +4,7 @@
 use crate::classic::{Listing, names_difference};
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{Lagged, Node, Rumor, Rumors, Topic};
-use roundelay_program::node::maybe;
+use roundelay_program::{node::maybe, output::Output};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -112,9 +112,9 @@ impl Announcements {
     }
 
     /// Names the holder of the lock and the nodes that wait for it.
-    pub(super) fn describe_lock(&self) -> String {
-        let holder = self.nodes_in(LockState::Holds).join(", ");
-        let waiting = self.nodes_in(LockState::Waits).join(", ");
+    pub(super) fn describe_lock(&self, output: &Output) -> String {
+        let holder = output.labels(self.nodes_in(LockState::Holds)).join(", ");
+        let waiting = output.labels(self.nodes_in(LockState::Waits)).join(", ");
         let holder = if holder.is_empty() { "nobody" } else { &holder };
         let separator = if waiting.is_empty() { "" } else { "; waiting for it: " };
         format!("{holder} has the lock{separator}{waiting}")

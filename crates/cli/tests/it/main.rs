@@ -27,6 +27,7 @@ mod input;
 mod joining;
 mod lecture;
 mod links;
+mod lists;
 mod maelstrom;
 mod messages;
 mod multicast;

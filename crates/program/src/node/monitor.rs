@@ -82,6 +82,13 @@ enum Audience {
     Peer,
 }
 
+impl Audience {
+    /// What the user calls a participant of the group.
+    fn member(self) -> &'static str {
+        if self == Self::Agent { "member" } else { "peer" }
+    }
+}
+
 impl Monitor {
     /// Creates the monitor of a node without a group.
     pub fn new(node: &Node, peers: &Peers, output: &Output) -> Self {
@@ -143,6 +150,16 @@ impl Monitor {
         self.book.name(id, &self.node)
     }
 
+    /// The name of a node, as a message should show it.
+    pub fn label(&self, id: NodeId) -> String {
+        self.output.label(&self.name(id))
+    }
+
+    /// The output on which the events are shown.
+    pub fn output(&self) -> &Output {
+        &self.output
+    }
+
     /// Shows an event, if it is one that all programs show.
     pub async fn show_event(&mut self, event: Event) {
         let Self { book, fleet, node, output, .. } = self;
@@ -171,7 +188,9 @@ impl Monitor {
             {
                 output.error("the group has not removed the previous process of this peer yet; trying again…").await;
             }
-            Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
+            Event::JoinRefused(reason) => {
+                output.error(join_refused_text(reason, node, book, self.audience)).await;
+            }
             Event::Quorum { regained } => {
                 let change = node.brief_status().await.change.unwrap_or_default();
                 self.on_quorum(regained, &change).await;
@@ -184,7 +203,8 @@ impl Monitor {
                 output.error(format!("{peer} belongs to a different group; {remedy}")).await;
             }
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
-                output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
+                let peer = book.name(peer, node);
+                output.error(other_group_text(&peer, its, own, kin, self.audience)).await;
             }
             Event::Link(text) => output.line(text).await,
             Event::RecordingEnded(why) => output.error(why).await,
@@ -209,7 +229,7 @@ impl Monitor {
 
     /// The difference between the last view and this one, or `None` if it is the first.
     pub fn describe_change(&self, view: &View) -> Option<String> {
-        self.view.as_ref().map(|before| self.book.describe_change(before, view))
+        self.view.as_ref().map(|before| self.book.describe_change(before, view, &self.output))
     }
 
     /// Shows a view, which people read as `shown`, and returns the previous one.
@@ -315,6 +335,7 @@ impl Monitor {
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
 
         let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
+        let unheard = self.output.labels(unheard);
         let advises_force = !regained && !unheard.is_empty() && !force.is_empty();
         if advises_force && self.audience == Audience::Peer && self.output.is_human() {
             return self.output.note(lost_peers_text(&unheard, force)).await;
@@ -425,19 +446,26 @@ fn standing_without<'a>(
 }
 
 /// Why the group refuses this node, and what to do.
-fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> String {
+fn join_refused_text(
+    reason: JoinRefusal,
+    node: &Node,
+    book: &PeerBook,
+    audience: Audience,
+) -> String {
+    let member = audience.member();
+
     match reason {
         JoinRefusal::NameTaken => {
-            name_taken_text(node.name().as_str(), book.own_address.as_deref())
+            name_taken_text(node.name().as_str(), book.own_address.as_deref(), member)
         }
         JoinRefusal::Unheard { of, by } if of == by => {
             "the group has not removed the previous process of this machine yet; if this lasts, run `roundelay doctor` on a member".into()
         }
         JoinRefusal::Unheard { of, by } => {
-            unreachable_text(&book.name(of, node), &book.name(by, node))
+            unreachable_text(&book.name(of, node), &book.name(by, node), member)
         }
         JoinRefusal::Full => format!(
-            "the group is full: it has {MEMBERS_MAX} members, and this machine waits until one leaves. To use the group \
+            "the group is full: it has {MEMBERS_MAX} {member}s, and this machine waits until one leaves. To use the group \
              without a vote, start an agent with --observer"
         ),
     }
@@ -452,22 +480,23 @@ fn lost_peers_text(unheard: &[String], force: &str) -> String {
     )
 }
 
-fn name_taken_text(name: &str, address: Option<&str>) -> String {
+fn name_taken_text(name: &str, address: Option<&str>, member: &str) -> String {
     let address = address.map_or_else(String::new, |address| format!(" at {address}"));
     format!(
-        "the group already has a member {name}{address}; stop that one, or start this one under \
+        "the group already has a {member} {name}{address}; stop that one, or start this one under \
          another name from the file"
     )
 }
 
-fn unreachable_text(of: &str, by: &str) -> String {
+fn unreachable_text(of: &str, by: &str, member: &str) -> String {
     format!(
-        "{by} cannot reach {of}, and every member must reach every other; make sure that each of the \
+        "{by} cannot reach {of}, and every {member} must reach every other; make sure that each of the \
          two can connect to the address of the other"
     )
 }
 
-fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
+fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin, audience: Audience) -> String {
+    let member = audience.member();
     let groups =
         format!("{peer} belongs to a different group ({its:016x}) than this machine ({own:016x})");
     let wait = "one of them gives way by itself. Only if both are still there after a minute:";
@@ -481,7 +510,7 @@ fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
              {peer}, move its data directory away, and start it again"
         ),
         Kin::Apart => format!(
-            "{groups}; if both are still there after a minute, choose the group to keep, stop every member of the \
+            "{groups}; if both are still there after a minute, choose the group to keep, stop every {member} of the \
              other one, move their data directories away, and start them again"
         ),
     }
@@ -509,7 +538,7 @@ mod tests {
 
     #[test]
     fn other_group_text_has_remedy() {
-        let text = |kin| other_group_text("p4", 0xab, 0xcd, kin);
+        let text = |kin| other_group_text("p4", 0xab, 0xcd, kin, Audience::Agent);
         let both = "p4 belongs to a different group (00000000000000ab) than this machine (00000000000000cd)";
         assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
 
@@ -520,8 +549,8 @@ mod tests {
 
     #[test]
     fn join_refusal_names_the_node() {
-        let taken = name_taken_text("p3", Some("10.0.0.4:7001"));
+        let taken = name_taken_text("p3", Some("10.0.0.4:7001"), "member");
         assert!(taken.contains("a member p3") && taken.contains("at 10.0.0.4:7001"), "{taken}");
-        assert!(unreachable_text("p4", "p2").starts_with("p2 cannot reach p4"));
+        assert!(unreachable_text("p4", "p2", "member").starts_with("p2 cannot reach p4"));
     }
 }

@@ -98,7 +98,7 @@ impl PeerBook {
             return;
         }
 
-        let report = Report::Peer { name: name.to_owned(), state };
+        let report = Report::Peer { name: output.label(name), state };
         match &mut self.held {
             Some(held) => held.push(report),
             None => output.report(report).await,
@@ -132,25 +132,32 @@ impl PeerBook {
     }
 
     /// The difference between two views, such as "p3 is down; view 2: p1 p2".
-    pub(super) fn describe_change(&self, before: &View, view: &View) -> String {
-        let mut changes = self.changes(before, view, "is no longer a member");
+    pub(super) fn describe_change(&self, before: &View, view: &View, output: &Output) -> String {
+        let mut changes = self.changes(before, view, "is no longer a member", output);
         changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
         changes.join("; ")
     }
 
     /// One phrase for each member that has come or gone between two views. `if_running` describes a member that was
     /// removed although it still runs.
-    pub fn changes(&self, before: &View, view: &View, if_running: &str) -> Vec<String> {
+    pub fn changes(
+        &self,
+        before: &View,
+        view: &View,
+        if_running: &str,
+        output: &Output,
+    ) -> Vec<String> {
         let mut changes = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
             let reason = self.removal_reason(member.id, if_running);
-            changes.push(format!("{} {reason}", member.name));
+            changes.push(format!("{} {reason}", output.label(member.name.as_str())));
         }
         for member in view.members.iter() {
+            let name = output.label(member.name.as_str());
             match before.position(member.id) {
-                None => changes.push(format!("{} has joined", member.name)),
+                None => changes.push(format!("{name} has joined")),
                 Some(at) if before.members[at].incarnation != member.incarnation => {
-                    changes.push(format!("{} has rejoined", member.name));
+                    changes.push(format!("{name} has rejoined"));
                 }
                 Some(_) => {}
             }
@@ -270,19 +277,25 @@ mod tests {
         let all = view(1, &[("p1", 1), ("p2", 1), ("p3", 1), ("p4", 1)]);
         let two = view(2, &[("p1", 1), ("p2", 1)]);
         let one = view(3, &[("p1", 1)]);
-        assert_eq!(book.describe_change(&two, &one), "p2 is no longer a member; view 3: p1");
+        assert_eq!(
+            book.describe_change(&two, &one, &output),
+            "p2 is no longer a member; view 3: p1"
+        );
 
         let back = view(3, &[("p1", 1), ("p2", 3), ("p3", 3)]);
-        assert_eq!(book.describe_change(&all, &two), "p3 is down; p4 has left; view 2: p1 p2");
+        assert_eq!(
+            book.describe_change(&all, &two, &output),
+            "p3 is down; p4 has left; view 2: p1 p2"
+        );
         let rejoined = "p2 has rejoined; p3 has joined; view 3: p1 p2 p3";
-        assert_eq!(book.describe_change(&two, &back), rejoined);
+        assert_eq!(book.describe_change(&two, &back, &output), rejoined);
 
         // A node may announce that it leaves before the view without it arrives.
         let p2 = NodeId::from_name("p2");
         book.retain_for(&two);
         book.note(p2, "p2", PeerState::Left, &output).await;
         book.forget(p2);
-        assert_eq!(book.describe_change(&two, &one), "p2 has left; view 3: p1");
+        assert_eq!(book.describe_change(&two, &one, &output), "p2 has left; view 3: p1");
         book.retain_for(&one);
         assert!(book.lines(|_| None).iter().all(|line| line.name != "p2"));
 
@@ -290,7 +303,10 @@ mod tests {
         book.note(p2, "p2", PeerState::Up, &output).await;
         book.retain_for(&one);
         book.learn("p2", "b".into());
-        assert_eq!(book.describe_change(&two, &one), "p2 is no longer a member; view 3: p1");
+        assert_eq!(
+            book.describe_change(&two, &one, &output),
+            "p2 is no longer a member; view 3: p1"
+        );
     }
 
     #[tokio::test]

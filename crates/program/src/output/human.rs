@@ -77,8 +77,19 @@ impl Rumor {
         line
     }
 
+    /// Like [`Self::describe`], with an origin that is escaped already, and may have colors.
+    pub fn describe_from(&self, origin: &str) -> String {
+        let mut line = origin.to_owned();
+        self.push_after_origin(&mut line);
+        line
+    }
+
     fn describe_to(&self, line: &mut String) {
         push_escaped(line, &self.origin);
+        self.push_after_origin(line);
+    }
+
+    fn push_after_origin(&self, line: &mut String) {
         match self.hops {
             _ if self.removed && self.origin.is_empty() => line.push_str("the group has no value"),
             _ if self.removed => line.push_str(" removed the value"),
