@@ -35,6 +35,38 @@ fn other_columns_and_titles_change_no_machine() {
 }
 
 #[test]
+fn quote_in_a_comment_hides_no_machine() {
+    let dir = Dir::new();
+
+    for text in [
+        "# name,\"host\np1,h,1\np2,h,2",
+        "p1,h,1\r\n# old,\"x\r\np2,h,2\r\n# a,b\"\r\n",
+        "name;host\n  // was;\"p0\np1;h:1\np2;h:2",
+    ] {
+        dir.write("machines.txt", text);
+        dir.run("gossip p9").is_refused("which lists p1, p2\n");
+    }
+}
+
+#[test]
+fn lines_may_differ_in_their_separators() {
+    let dir = Dir::new();
+
+    for text in [
+        "p2;localhost;2\np1,127.0.0.1,$PORT",
+        "name,host,port\np1;127.0.0.1;$PORT\np2,localhost,2",
+        "p2 localhost 2 laptop; old\np1,127.0.0.1,$PORT",
+        "p1 127.0.0.1, $PORT\np2 localhost, 2",
+        "p1, 127.0.0.1 $PORT\np2, localhost 2",
+        "127.0.0.1, p1 $PORT\n127.0.0.1, p2 2",
+    ] {
+        let [port] = free_ports();
+        let text = text.replace("$PORT", &port.to_string());
+        assert_eq!(address_of_p1(&dir, &text), format!("127.0.0.1:{port}"), "{text}");
+    }
+}
+
+#[test]
 fn line_with_two_machines_is_refused() {
     let dir = Dir::new();
 

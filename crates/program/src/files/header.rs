@@ -1,4 +1,4 @@
-//! The title line of a table, which says in which columns the name, the address and the port are.
+//! Reads a table by its title line. The labels name the columns of the name, the address and the port.
 
 use super::{Mistake, Parsed, columns::Columns, has_value, is_address, port, rows::Row};
 use roundelay_client::address::Address;
@@ -91,7 +91,7 @@ impl<'a> Header<'a> {
 
         let remedy = match self.layout {
             Layout::Cells => {
-                "write one machine per line, and put quotes around a cell that contains the separator"
+                "write one machine per line, and put quotes around a cell that contains the separator, with no blank before them"
             }
             Layout::Words => {
                 "write one machine per line, and separate the columns by commas if a value has blanks"

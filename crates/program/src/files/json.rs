@@ -12,6 +12,7 @@ use jsonc_parser::{
 };
 use roundelay::Name;
 use roundelay_client::address::{Address, Host, without_scheme};
+use std::collections::HashSet;
 
 const SHAPES: &str = "write [{\"name\": \"p1\", \"host\": \"127.0.0.1\", \"port\": 7001}] or {\"p1\": \"127.0.0.1:7001\"}";
 /// The preferred keys of the list, if an object has several candidates.
@@ -162,15 +163,15 @@ fn map_entry(ObjectProp { name: key, value, .. }: &ObjectProp<'_>) -> Parsed<Ent
 
 /// Finds the fields of a node by their labels, and ignores all others.
 fn parts<'a>(object: &'a Object<'a>) -> Parsed<Parts<'a>> {
-    let mut labels = Vec::new();
+    let mut seen = HashSet::new();
     for ObjectProp { name, .. } in &object.properties {
         let label = name.as_str();
-        if labels.contains(&label) {
+        if !seen.insert(label) {
             return Err(wrong(name, format!("{label:?} is given twice")));
         }
-        labels.push(label);
     }
 
+    let labels = object.properties.iter().map(|field| field.name.as_str());
     let Columns { name, address, port } = Columns::find(labels);
     let value = |column: Option<usize>| column.map(|column| &object.properties[column].value);
     Ok(Parts { name: value(name), host: value(address), port: value(port) })

@@ -42,7 +42,10 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
     let text = if text.contains('\n') { text } else { &text.replace('\r', "\n") };
 
     let (separator, layout) = choose_form(text, own);
-    let rows = rows::split(text, separator);
+    let rows: Vec<Row<'_>> = match separator {
+        Some(separator) => rows::split(text, separator).collect(),
+        None => text.lines().map(Row::of_line).collect(),
+    };
 
     let peers = read_rows(&rows, layout, own).map_err(|Mistake { at, reason }| {
         let place = text.substr_range(rows::source_of(&rows, at));
@@ -59,8 +62,9 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
 /// Chooses the separator of the cells: that of the header, or else the first comma or semicolon.
 fn choose_form(text: &str, own: Option<&str>) -> (Option<u8>, Layout) {
     let has_header = |separator: &u8| {
-        let rows = rows::split(text, Some(*separator));
-        split_header(&without_comments(&rows), Layout::Cells, own).0.is_some()
+        let rows = rows::split(text, *separator).filter(has_content);
+        let first: Vec<Row<'_>> = rows.take(HEADER_LINE_MAX + 1).collect();
+        split_header(&Vec::from_iter(&first), Layout::Cells, own).0.is_some()
     };
     if let Some(separator) = SEPARATORS.into_iter().find(has_header) {
         return (Some(separator), Layout::Cells);
@@ -77,13 +81,18 @@ fn read_rows<'a>(
 ) -> Parsed<Vec<Peer>, &'a str> {
     rows.iter().try_for_each(Row::check_quotes)?;
 
-    let rows = without_comments(rows);
+    let rows: Vec<&Row<'_>> = rows.iter().filter(|row| has_content(row)).collect();
     let (header, rows) = split_header(&rows, layout, own);
     let rows = if header.is_some() { rows } else { without_title(rows, own)? };
 
     let is_legacy = keeps_legacy_names(rows, own);
     let is_plain = header.is_none() && lists_only_hosts(rows);
-    let has_own_name = rows.iter().any(|row| row.words().first().copied() == own && own.is_some());
+
+    let own_rows = || rows.iter().filter(|row| own.is_some_and(|own| row.line().contains(own)));
+    let has_own_name = own_rows().any(|row| row.words().first().copied() == own);
+    // `p1 web1, 7001` looks like `Ana Silva, 7001`, so only the name of this node tells that it has a host.
+    let is_mixed =
+        own_rows().filter_map(|row| row.mixed_words()).flatten().any(|it| Some(it) == own);
 
     let mut entries = Vec::new();
     for row in rows {
@@ -93,25 +102,27 @@ fn read_rows<'a>(
             None => None,
         };
 
-        entries.push(match (values, &*row.words()) {
-            (Some(Values { name, host, port }), _) => entry(name, host, port)?,
-            (None, []) => continue,
-            (None, _) if is_legacy && let Some(entry) = read_legacy(row) => entry,
-            (None, [host]) if is_plain && !is_address(host) => entry(Some(host), host, None)?,
-            (None, words) => read(row.line(), words, has_own_name)?,
+        entries.push(match values {
+            Some(Values { name, host, port }) => entry(name, host, port)?,
+            None if is_legacy && let Some(entry) = read_legacy(row) => entry,
+            None if is_mixed && let Some(words) = row.mixed_words() => {
+                read(row.line(), &words, has_own_name)?
+            }
+            None => match &*row.words() {
+                [] => continue,
+                [host] if is_plain && !is_address(host) => entry(Some(host), host, None)?,
+                words => read(row.line(), words, has_own_name)?,
+            },
         });
     }
     without_duplicates(entries)
 }
 
-/// Leaves out comments, empty rows, and the line `sep=;` of Excel.
-fn without_comments<'a, 'b>(rows: &'a [Row<'b>]) -> Vec<&'a Row<'b>> {
-    let has_content = |row: &&Row<'_>| {
-        let cells = row.cells_before_comment(|column| column > 0);
-        let is_other = is_comment(row.line()) || row.line().starts_with("sep=");
-        cells.iter().any(|cell| !cell.is_empty()) && (!is_other || is_legacy_node(row.line()))
-    };
-    rows.iter().filter(has_content).collect()
+/// Whether a row is neither empty, nor a comment, nor the line `sep=;` of Excel.
+fn has_content(row: &Row<'_>) -> bool {
+    let line = row.line();
+    let is_other = is_comment(line) || line.starts_with("sep=");
+    !row.is_empty() && (!is_other || is_legacy_node(line))
 }
 
 /// Splits off the header, and the caption of a spreadsheet above it.
@@ -268,11 +279,13 @@ pub(super) fn is_legacy_node(line: &str) -> bool {
 /// Reads a row as the first release did. A name may contain semicolons, but `p1;h;7001;my laptop` is a row of a table.
 fn read_legacy<'a>(row: &Row<'a>) -> Option<Entry<&'a str>> {
     let entry = read_legacy_line(row.line())?;
-    let cells = row.cells();
+    if !bare(entry.name_at).contains(';') {
+        return Some(entry);
+    }
 
-    let has_address = cells.iter().any(|cell| is_address(cell))
+    let cells = row.cells();
+    let is_table = cells.iter().any(|cell| is_address(cell))
         || cells.iter().skip(2).any(|cell| port(cell).is_ok());
-    let is_table = has_address && bare(entry.name_at).contains(';');
     (!is_table).then_some(entry)
 }
 

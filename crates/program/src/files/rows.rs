@@ -1,7 +1,8 @@
 //! Splits a text into rows, and a row into cells or words.
 
-use super::{Mistake, Parsed, is_address, port};
-use csv::ReaderBuilder;
+use super::{Mistake, Parsed, is_address, is_comment, port};
+use csv::{Position, ReaderBuilder, StringRecord};
+use std::{io::Cursor, iter};
 
 /// Quotes that people and word processors put around a word.
 const QUOTES: [char; 12] = ['"', '\'', '`', '“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
@@ -27,25 +28,33 @@ struct Cell<'a> {
     is_well_formed: bool,
 }
 
-/// Splits a text at a separator. Without one, each line is one cell.
-pub(super) fn split(text: &str, separator: Option<u8>) -> Vec<Row<'_>> {
-    let Some(separator) = separator else {
-        return text.lines().map(|line| Row::new(line, [line])).collect();
-    };
-
+/// Splits a text into rows, and each row at a separator.
+pub(super) fn split(text: &str, separator: u8) -> impl Iterator<Item = Row<'_>> {
     let mut options = ReaderBuilder::new();
     options.delimiter(separator).has_headers(false).flexible(true);
-    let mut reader = options.from_reader(text.as_bytes());
+    let mut reader = options.from_reader(Cursor::new(text));
+    let mut record = StringRecord::new();
 
-    let mut rows = Vec::new();
-    let mut start = 0;
-    while let Some(record) = reader.records().next() {
-        let record = record.expect("the text is UTF-8, and its rows may differ in length");
+    iter::from_fn(move || {
+        let start = reader.position().byte() as usize;
+        if !reader.read_record(&mut record).expect("the text is UTF-8, and rows have any length") {
+            return None;
+        }
         let end = reader.position().byte() as usize;
-        rows.push(Row::new(text[start..end].trim_matches(['\r', '\n']), &record));
-        start = end;
-    }
-    rows
+        let source = text[start..end].trim_matches(['\r', '\n']);
+
+        // A comment ends with its line. Otherwise a quote in it would hide the next machines.
+        if let Some((line, rest)) = source.split_once('\n')
+            && is_comment(line)
+            && !is_formula_error(&record[0])
+        {
+            let mut next_line = Position::new();
+            next_line.set_byte(text.substr_range(rest)?.start as u64);
+            reader.seek(next_line).expect("the text is in memory");
+            return Some(Row::of_line(line));
+        }
+        Some(Row::new(source, &record))
+    })
 }
 
 /// Returns the place in the file of a cell or word of these rows. Any other text is returned unchanged.
@@ -58,14 +67,21 @@ pub(super) fn source_of<'a>(rows: &[Row<'a>], part: &'a str) -> &'a str {
 }
 
 impl<'a> Row<'a> {
+    /// A row with one cell.
+    pub(super) fn of_line(line: &'a str) -> Self {
+        Self::new(line, [line])
+    }
+
     fn new<'b>(source: &'a str, texts: impl IntoIterator<Item = &'b str>) -> Self {
         let mut cells = Vec::new();
         let mut rest = source;
 
         // The reader tells neither where a cell is, nor whether its quotes are closed.
         for text in texts {
-            let quoted = format!("\"{}\"", text.replace('"', "\"\""));
-            let (source, after) = match rest.strip_prefix(&quoted) {
+            let after_quotes = rest.strip_prefix('"').and_then(|inner| {
+                inner.strip_prefix(&text.replace('"', "\"\""))?.strip_prefix('"')
+            });
+            let (source, after) = match after_quotes {
                 Some(after) => (&rest[1..], Some(after)),
                 None => (rest, rest.strip_prefix(text)),
             };
@@ -94,12 +110,20 @@ impl<'a> Row<'a> {
         }
     }
 
+    /// Whether no cell has a value, or the row begins with a comment.
+    pub(super) fn is_empty(&self) -> bool {
+        let is_empty = |cell: &Cell<'_>| bare(before_comment(&cell.text)).is_empty();
+        let Some(first) = self.cells.first() else { return true };
+
+        is_empty(first) && (first.text.contains('#') || self.cells.iter().all(is_empty))
+    }
+
     /// All cells. Each one ends at a `#`.
     pub(super) fn cells(&self) -> Vec<&str> {
         self.cells.iter().map(|cell| bare(before_comment(&cell.text))).collect()
     }
 
-    /// The cells up to a comment. `is_text` names the columns in which a `#` begins no comment.
+    /// Returns the cells before a comment. In the columns that `is_text` accepts, `#` is ordinary text.
     pub(super) fn cells_before_comment(&self, is_text: impl Fn(usize) -> bool) -> Vec<&str> {
         let has_comment = |column: &usize| {
             let text = &self.cells[*column].text;
@@ -139,12 +163,20 @@ impl<'a> Row<'a> {
         }
         words
     }
+
+    /// The three words of a row that has both a blank and a separator, such as `p1 web1, 7001`.
+    pub(super) fn mixed_words(&self) -> Option<Vec<&str>> {
+        let [_, _] = *self.cells else { return None };
+
+        let words = words_of(self.line(), true);
+        matches!(*words, [_, _, last] if port(last).is_ok()).then_some(words)
+    }
 }
 
-/// Splits a text at blanks, and between the name and the address in `p1=h:7001` and `p1:h:7001`.
+/// Splits a text at blanks, commas and semicolons, and between the name and the address in `p1=h:7001` and `p1:h:7001`.
 fn words_of(text: &str, begins_row: bool) -> Vec<&str> {
     let mut words = Vec::new();
-    for word in split_at_blanks(text) {
+    for word in text.split([',', ';']).flat_map(split_at_blanks) {
         let is_name = begins_row && words.is_empty();
         let at_equals = word.split_once('=').filter(|(_, host)| is_name || is_address(host));
         let at_colon =
@@ -165,10 +197,10 @@ fn split_at_blanks(text: &str) -> impl Iterator<Item = &str> {
 }
 
 pub(super) fn before_comment(text: &str) -> &str {
-    if is_formula_error(text) {
-        return text;
+    match text.split_once('#') {
+        Some((before, _)) if !is_formula_error(text) => before,
+        _ => text,
     }
-    text.split_once('#').map_or(text, |(before, _)| before)
 }
 
 pub(super) fn is_formula_error(cell: &str) -> bool {
