@@ -79,4 +79,4 @@ def _read(file: str) -> dict[str, object]:
 @lru_cache(maxsize=1)
 def _parse(file: str, _version: object) -> dict[str, object]:
     """Each call of the client looks for its agent, so the file is parsed only after a change."""
-    return tomllib.loads(Path(file).read_bytes().decode().removeprefix("\ufeff"))
+    return tomllib.loads(Path(file).read_bytes().decode("utf-8-sig"))
