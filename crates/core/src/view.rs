@@ -131,8 +131,8 @@ impl Record {
     }
 
     /// The record of a node that is in no view but may be listed in one without knowing it, because
-    /// it agreed to a bootstrap or asked to join (V6, V8). Its view has number 0 and no other
-    /// member.
+    /// it agreed to another node's bootstrap or asked to join (V6, V8). Its view has number 0 and
+    /// no other member.
     pub fn of_lives(group_id: u64, name: &Name, instances: Vec<InstanceId>) -> Self {
         let instance = *instances.last().expect("the last instance is this one");
         let me = Member { id: name.id(), name: name.clone(), life: instance, incarnation: 0 };

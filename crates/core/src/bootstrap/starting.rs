@@ -98,8 +98,8 @@ impl Bootstrap {
         self.start_or_wait(cx);
     }
 
-    /// Saves the yes before it is sent (V8). The view that follows lists this instance, and the
-    /// next instance with this disk has to know that.
+    /// Saves the yes to another node's walk before it is sent (V8). The view that follows lists this
+    /// instance, and the next instance with this disk has to know that.
     pub(super) fn save_yes(&mut self, start: Start, cx: &mut Cx<'_>) {
         // Only the starter turns its walk into a view, and it saves that view first. So its own yes
         // needs no record, which would only displace an earlier instance that a view may list.
