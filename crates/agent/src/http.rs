@@ -1,6 +1,7 @@
 //! The HTTP front end of an agent: probes, metrics, and the dashboard with its feeds.
 
 mod assets;
+pub(crate) mod chat;
 pub mod dashboard;
 pub(crate) mod feed;
 mod group_feed;
@@ -24,12 +25,14 @@ use axum::{
     },
     routing::{get, post},
 };
+use chat::Outbox;
 use feed::Source;
 use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::{
-    api::v1,
+    api::{random_id, v1},
+    chat::Draft,
     web::{INTRODUCTION_PATH, Introduction},
 };
 use roundelay_program::Shutdown;
@@ -68,6 +71,7 @@ pub(crate) struct FrontEnd {
     pub(crate) feed: Arc<Source>,
     pub(crate) picture: Arc<Parts>,
     pub(crate) messages: Arc<Messages>,
+    pub(crate) outbox: Outbox,
     /// Signals that the agent has left its group.
     pub(crate) left: Shutdown,
 }
@@ -82,6 +86,7 @@ pub(crate) fn routes(front: FrontEnd) -> Router {
         .route("/api/feed", get(own))
         .route("/api/group", get(group))
         .route("/api/picture", get(picture))
+        .route("/api/mark", get(mark))
         .route("/api/send", post(send))
         .route("/api/publish", post(publish))
         .route("/api/next", post(next_chapter))
@@ -263,43 +268,60 @@ async fn next_chapter(State(front): State<Arc<FrontEnd>>, Json(chapter): Json<us
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// A text that a user sends from the dashboard.
+/// A message that a user sends from the chat.
 #[derive(Deserialize)]
 struct SendRequest {
     text: String,
+    /// All attempts have the same id.
+    id: Option<String>,
+    /// Set in a repetition: the answer of [`mark`] from before the first attempt.
+    since: Option<String>,
 }
 
+/// A text that a user publishes from the dashboard.
+#[derive(Deserialize)]
+struct PublishRequest {
+    text: String,
+}
+
+/// The end of the conversation. A page keeps it as text, because JavaScript would round its numbers.
+async fn mark(State(front): State<Arc<FrontEnd>>) -> Response {
+    front.outbox.mark().await.map_or_else(unavailable, |mark| Json(mark).into_response())
+}
+
+/// The page repeats its request after status 503, and gives the message back to its writer after status 409.
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    let send =
-        front.messages.send(v1::SendRequest { payload: request.text.into(), ..<_>::default() });
-    sent(&front, async {
-        send.await.map(|it| it.number).map_err(|error| error.message().to_owned())
-    })
-    .await
+    let Ok(since) = request.since.as_deref().map(serde_json::from_str).transpose() else {
+        return (StatusCode::BAD_REQUEST, "`since` must be an answer of /api/mark\n")
+            .into_response();
+    };
+    let id = request.id.unwrap_or_else(|| format!("{:016x}", random_id()));
+
+    match front.outbox.deliver(Draft { id, text: request.text.into(), since }).await {
+        Some(Ok(position)) => numbered(position),
+        Some(Err(undelivered)) => (StatusCode::CONFLICT, Json(undelivered)).into_response(),
+        None => unavailable("the agent is stopping"),
+    }
 }
 
-async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    let message = v1::PublishRequest { payload: request.text.into(), ..<_>::default() };
-    let publish = Box::pin(front.messages.publish_plain(message, || ()));
-    sent(&front, async {
-        publish.await.map(|it| it.sequence).map_err(|error| error.message().to_owned())
-    })
-    .await
-}
-
-async fn sent<E: Display>(
-    front: &FrontEnd,
-    send: impl Future<Output = Result<u64, E>>,
+async fn publish(
+    State(front): State<Arc<FrontEnd>>,
+    Json(request): Json<PublishRequest>,
 ) -> Response {
     if let Err(refusal) = front.messages.admit(Need::Publish).await {
         return unavailable(refusal.message());
     }
 
-    match send.await {
-        // A string, because JavaScript numbers are exact only up to 2^53.
-        Ok(number) => Json(json!({ "number": number.to_string() })).into_response(),
-        Err(error) => unavailable(error),
+    let message = v1::PublishRequest { payload: request.text.into(), ..<_>::default() };
+    match Box::pin(front.messages.publish_plain(message, || ())).await {
+        Ok(published) => numbered(published.sequence),
+        Err(error) => unavailable(error.message()),
     }
+}
+
+/// The number is a string, because JavaScript numbers are exact only up to 2^53.
+fn numbered(number: u64) -> Response {
+    Json(json!({ "number": number.to_string() })).into_response()
 }
 
 #[cfg(test)]

@@ -199,6 +199,21 @@ impl MessageLog {
         self.stored().entries.iter().find(|entry| entry.payload().is_some()).map(Entry::last)
     }
 
+    /// The position of the first of the last `count` messages, or 1 if there are fewer. Positions jump after a loss, so a
+    /// subtraction would not find it.
+    pub(crate) fn start_of_last(&self, count: usize) -> u64 {
+        let stored = self.stored();
+        let mut messages = stored.entries.iter().rev().filter(|entry| entry.payload().is_some());
+        messages.nth(count - 1).map_or(1, Entry::last)
+    }
+
+    /// Whether this position has the second copy of a message.
+    pub(crate) fn is_repetition(&self, position: u64) -> bool {
+        let stored = self.stored();
+        let entry = stored.at(position).filter(|entry| entry.last() == position);
+        matches!(entry, Some(Entry::Api(kind)) if kind.is_repetition())
+    }
+
     /// The positions after the last gap or loss, and the size of their payloads.
     pub(crate) fn newest_run(&self) -> (Range<u64>, u64) {
         let stored = self.stored();

@@ -5,7 +5,9 @@ use crate::{
     archive::Archive,
     events,
     group::GroupState,
-    http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
+    http::{
+        self, FrontEnd, chat::Outbox, dashboard::update::Story, feed::Source, metrics::Metrics,
+    },
     locks::{
         acquire::Acquirer, drain::Drain, fencing::Fencing, grants::Grants, hold_file::HoldFile,
         holds::MemberHolds, sessions::LockSessions, table::LockTable,
@@ -210,6 +212,7 @@ impl AgentState {
             picture,
             feed: self.feed.clone(),
             messages: messages.clone(),
+            outbox: Outbox::new(status.clone(), messages.clone(), left.clone()),
             left: left.clone(),
         }
     }
@@ -251,6 +254,11 @@ impl AgentState {
         }
 
         log.add_all(batch)
+    }
+
+    /// Whether a stored delivery is the second copy of a message that its sender has repeated.
+    pub fn is_repetition(&self, position: u64) -> bool {
+        self.calls.log.is_repetition(position)
     }
 
     /// Refuses further messages of clients, before the node leaves its group.

@@ -391,6 +391,10 @@ impl Order {
             Delivered::View(installed) => self.on_view(&installed).await,
             // The first view is shown first.
             delivered if self.monitor.view.is_none() => self.early.push(delivered),
+            // A chat has sent this message again, because it has missed the answer.
+            Delivered::Message(copy) if self.state.is_repetition(copy.position) => {
+                self.position = copy.position;
+            }
             Delivered::Message(delivery) => self.on_message(&delivery).await,
             Delivered::Missed { from, to } => {
                 self.position = to;
@@ -477,7 +481,9 @@ impl Order {
     }
 
     async fn on_history(&self) {
-        let history = self.node.history().await;
+        let mut history = self.node.history().await;
+        history.retain(|delivery| !self.state.is_repetition(delivery.position));
+
         let short = |it: Message| Message { sender: self.console.output.label(&it.sender), ..it };
         let messages = history.iter().map(|delivery| short(self.message(delivery))).collect();
         self.console.output.verbatim().report(ClassicReport::History { messages }).await;

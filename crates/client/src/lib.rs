@@ -58,6 +58,8 @@ pub mod boot;
 #[doc(hidden)]
 pub mod calls;
 #[doc(hidden)]
+pub mod chat;
+#[doc(hidden)]
 pub mod connection;
 #[doc(hidden)]
 pub mod connector;

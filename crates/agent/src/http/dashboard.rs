@@ -41,6 +41,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/spread.js", SCRIPT, include_str!("dashboard/spread.js")),
     ("/events.js", SCRIPT, include_str!("dashboard/events.js")),
     ("/story.js", SCRIPT, include_str!("dashboard/story.js")),
+    ("/outbox.js", SCRIPT, include_str!("dashboard/outbox.js")),
+    ("/feeds.js", SCRIPT, include_str!("dashboard/feeds.js")),
     ("/source.js", SCRIPT, include_str!("dashboard/source.js")),
 ];
 

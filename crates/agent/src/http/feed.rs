@@ -9,13 +9,14 @@ use super::dashboard::update::{
 use crate::{
     message_log::{Cursor, MessageLog},
     options::Options,
+    picture::messages::preview,
     status::StatusSource,
 };
 use futures_util::{FutureExt, Stream, stream};
 use roundelay::{
     Event, Events, Node, NodeId, PeerState, Rumors, core::stack::Status, holds::Listed,
 };
-use roundelay_client::api::v1::delivery::Kind;
+use roundelay_client::{api::v1::delivery::Kind, chat::TEXT_BYTES_MAX};
 use roundelay_program::files::Peer;
 use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::{
@@ -31,10 +32,12 @@ const POLL: Duration = Duration::from_millis(100);
 const PAUSE_FACTOR: u32 = 20;
 /// A poll also seems slow if the process was suspended during it, as with Ctrl-Z.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// The number of earlier messages that a new watcher receives.
-const HISTORY: u64 = 200;
+/// The number of earlier messages that a new watcher receives. A watcher that is further behind skips messages.
+const HISTORY: usize = 200;
 /// The most messages, and the most rumors, in one update.
 const ITEMS_MAX: usize = 100;
+/// An update takes no further message once its texts have this size.
+const TEXTS_BYTES_MAX: usize = 256 << 10;
 
 /// The parts of the agent that the feeds use.
 pub(crate) struct Source {
@@ -101,7 +104,7 @@ pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
     let events = source.node.events();
     let rumors = source.node.subscribe_all();
     let story = source.story.subscribe();
-    let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
+    let next = source.log.cursor(1);
     let feed = Feed {
         source,
         events,
@@ -164,23 +167,33 @@ impl Feed {
         }
 
         let last = log.last();
-        let kept = if self.shown.is_none() { HISTORY } else { ITEMS_MAX as u64 };
-        self.next.position = (last + 1).saturating_sub(kept).max(self.next.position);
+        if self.next.position <= last {
+            self.next.position = log.start_of_last(HISTORY).max(self.next.position);
+        }
 
-        while self.next.position <= last {
+        let count_max = if self.shown.is_none() { HISTORY } else { ITEMS_MAX };
+        let mut bytes = 0;
+        while self.next.position <= last
+            && new.delivered.len() < count_max
+            && bytes < TEXTS_BYTES_MAX
+        {
             let name = |delivery: &roundelay::Delivery| node.name_of(delivery.sender);
             let Some((kind, next)) = log.read(self.next, name).await else { return };
             self.next = next;
 
             match kind {
-                Kind::Message(message) => new.delivered.push(Delivered {
-                    position: message.position.to_string(),
-                    time: message.time.to_string(),
-                    sender: message.sender,
-                    sequence: message.sequence.to_string(),
-                    text: text(&message.payload),
-                    arrived_ms: log.arrival_ms(message.position),
-                }),
+                Kind::Message(message) => {
+                    let text = preview(&message.payload, TEXT_BYTES_MAX);
+                    bytes += text.len();
+                    new.delivered.push(Delivered {
+                        position: message.position.to_string(),
+                        time: message.time.to_string(),
+                        sender: message.sender,
+                        sequence: message.sequence.to_string(),
+                        text,
+                        arrived_ms: log.arrival_ms(message.position),
+                    });
+                }
                 Kind::Missed(missed) => new.happened.push(Happened::Missed {
                     from: missed.from.to_string(),
                     to: missed.to.to_string(),

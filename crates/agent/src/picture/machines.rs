@@ -24,11 +24,37 @@ struct Machine {
     witness: bool,
     state: &'static str,
     level: Level,
+    standing: Standing,
+    is_member: bool,
     address: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     zone: String,
     #[serde(skip_serializing_if = "str::is_empty")]
     remark: &'static str,
+}
+
+/// How a machine takes part in the chat.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Standing {
+    Online,
+    Silent,
+    /// It may be running, but the group works without it.
+    Outside,
+    Offline,
+    Left,
+}
+
+impl Standing {
+    fn of(node: &v1::Member) -> Self {
+        match node.state() {
+            State::Left => Self::Left,
+            State::Down | State::Unspecified => Self::Offline,
+            _ if !node.member && !node.observer => Self::Outside,
+            State::Suspect => Self::Silent,
+            State::Up => Self::Online,
+        }
+    }
 }
 
 pub(super) fn describe(
@@ -95,6 +121,8 @@ fn machine(node: v1::Member, labels: &Labels) -> Machine {
     let label = labels.of(&node.name).into();
     Machine {
         color: labels.color(&node.name),
+        standing: Standing::of(&node),
+        is_member: node.member,
         name: node.name,
         label,
         role,

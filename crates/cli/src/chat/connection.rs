@@ -3,11 +3,15 @@
 
 use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
-    api::v1::{OrderWait, delivery::Kind},
+    api::{
+        obstacle::missing,
+        random_id,
+        v1::{OrderWait, delivery::Kind},
+    },
+    chat::{Draft, Undelivered},
     connection::{Agent, NoAgent},
     link::{Link, Patience, Policy, Target},
     streams::{BATCH_MAX, Batch, Item, Notice, order},
-    writer::{Channel, Writer},
 };
 use std::{convert::Infallible, time::Duration};
 use tokio::{
@@ -49,7 +53,7 @@ pub(super) enum Update {
     NewGroup,
     State(State),
     /// The result for the oldest unconfirmed text: its position, or the reason for the failure.
-    Sent(Result<u64, String>),
+    Sent(Result<u64, Undelivered>),
     /// The chat is disconnected, for this reason.
     Disconnected(String),
 }
@@ -68,6 +72,8 @@ pub(super) struct State {
     /// The member that sends the messages of this chat: the agent itself, unless it observes.
     pub(super) sender: String,
     pub(super) waiting_for: Vec<String>,
+    /// Without a majority: the members that take no part, whether or not they run.
+    pub(super) unheard: Vec<String>,
     pub(super) members: Vec<MemberLine>,
 }
 
@@ -184,6 +190,8 @@ impl Session {
             let members = calls::members(agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();
             let stable = status.stable;
+            let unheard = if status.quorum { Vec::new() } else { missing(&status, true) };
+            let unheard = unheard.into_iter().map(String::from).collect();
             let state = State {
                 view: status.view,
                 quorum: status.quorum,
@@ -192,6 +200,7 @@ impl Session {
                 order_wait: status.order_wait,
                 sender: if status.through.is_empty() { status.node } else { status.through },
                 waiting_for: status.waiting_for,
+                unheard,
                 members,
             };
             self.update(Update::State(state)).await;
@@ -208,13 +217,13 @@ impl Session {
         while let Some(text) = texts.recv().await {
             drop(self.is_reading.subscribe().wait_for(|is_reading| *is_reading).await);
 
-            let writer = Writer::new(Channel::Order, None);
-            let sent = writer.send_one(&mut link, &(), text.into()).await.map(|it| it.number);
+            let id = format!("{:016x}", random_id());
+            let sent = Draft { id, text: text.into(), since: None }.deliver(&mut link).await;
 
             if let Ok(position) = sent {
                 self.last_sent.send_replace(position);
             }
-            self.update(Update::Sent(sent.map_err(|it| format!("{:#}", writer.explain(it))))).await;
+            self.update(Update::Sent(sent)).await;
         }
     }
 

@@ -8,7 +8,10 @@ use super::{
 };
 use crate::screen::{sanitize, without_emoji_selectors};
 use ratatui::text::Line;
-use roundelay_client::api::v1::{self, delivery::Kind};
+use roundelay_client::{
+    api::v1::{self, delivery::Kind},
+    chat::Undelivered,
+};
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
@@ -80,7 +83,7 @@ impl Conversation {
     /// Updates the participants, the ticks and the waiting messages.
     pub(super) fn on_state(&mut self, state: &State) {
         let is_first = self.presence.is_unknown();
-        let changes = self.presence.update(&state.members);
+        let changes = self.presence.update(&state.members, &state.unheard);
         if is_first {
             // The colors are the same in every chat if they do not depend on who has spoken first.
             self.columns = Columns::default();
@@ -171,7 +174,7 @@ impl Conversation {
     }
 
     /// Handles the result for the oldest unconfirmed text.
-    pub(super) fn on_sent(&mut self, sent: Result<u64, String>) {
+    pub(super) fn on_sent(&mut self, sent: Result<u64, Undelivered>) {
         let Some(index) = self.own.iter().position(|own| own.position.is_none()) else { return };
         let own = &self.own[index];
         match (sent, own.delivered_at) {
@@ -186,8 +189,9 @@ impl Conversation {
                     self.update_tick(number);
                 }
             }
-            (Err(reason), None) => {
-                self.note(format!("not confirmed: {} ({})", own.text, sanitize(&reason)));
+            (Err(undelivered), None) => {
+                let reason = sanitize(&undelivered.to_string());
+                self.note(format!("not confirmed: {} ({reason})", own.text));
                 self.own.remove(index);
             }
         }
@@ -442,8 +446,8 @@ pub(super) mod tests {
         assert_eq!(shown(&conversation, 9)[2..], ["  3 ✓     3 a │ two"]);
         // The text gets no position.
         conversation.submit("three");
-        conversation.on_sent(Err("why\u{7}".into()));
-        assert_eq!(shown(&conversation, 9)[3..], ["not confirmed: three (why\\u{7})"]);
+        conversation.on_sent(Err(Undelivered { reason: "a\u{7}".into(), may_have_arrived: false }));
+        assert_eq!(shown(&conversation, 9)[3..], ["not confirmed: three (not sent: a\\u{7})"]);
         assert_eq!(conversation.pending(), 0);
     }
 

@@ -9,13 +9,12 @@ use super::{
 };
 use crate::{classic::unknown_command, report::Role, screen::sanitize};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
+use roundelay_client::chat::TEXT_BYTES_MAX;
 use roundelay_program::output::{PeerState, escape};
 use std::{collections::VecDeque, ops::ControlFlow};
 use tokio::sync::mpsc::Sender;
 use tui_input::{Input, InputRequest as Edit};
 
-/// The longest text in bytes, as in the dashboard.
-const TEXT_BYTES_MAX: usize = 16 << 10;
 /// The number of lines in the input history.
 const HISTORY_MAX: usize = 100;
 
@@ -333,6 +332,15 @@ impl Page {
         }
         if state.view == 0 {
             return Some("not in the group at the moment; rejoining…".into());
+        }
+        if state
+            .members
+            .iter()
+            .any(|it| it.state == PeerState::Up && state.unheard.contains(&it.name))
+        {
+            return Some(
+                "no majority: members have forgotten the group; run `roundelay doctor`".into(),
+            );
         }
         if !state.quorum {
             return Some("no majority: messages wait until more members are back".into());

@@ -72,7 +72,7 @@ pub(super) async fn run(
                     pending -= 1;
                     match sent {
                         Ok(position) => awaited = position,
-                        Err(reason) => fail(&format!("not confirmed: {reason}")).await,
+                        Err(undelivered) => fail(&format!("not confirmed; {undelivered}")).await,
                     }
                 }
                 Some(Update::Disconnected(reason)) => {

@@ -61,8 +61,13 @@ impl Presence {
     }
 
     /// Takes a new list, and returns the participants that have come or gone.
-    pub(super) fn update(&mut self, members: &[MemberLine]) -> BTreeMap<Change, Vec<String>> {
-        self.now = members.iter().map(|it| (sanitize(&it.name), Participant::of(it))).collect();
+    pub(super) fn update(
+        &mut self,
+        members: &[MemberLine],
+        unheard: &[String],
+    ) -> BTreeMap<Change, Vec<String>> {
+        let participant = |line: &MemberLine| Participant::of(line, unheard.contains(&line.name));
+        self.now = members.iter().map(|line| (sanitize(&line.name), participant(line))).collect();
         if self.reported.is_empty() {
             self.reported = self.now.clone();
         }
@@ -99,12 +104,14 @@ impl Standing {
 }
 
 impl Participant {
-    fn of(line: &MemberLine) -> Self {
+    fn of(line: &MemberLine, is_unheard: bool) -> Self {
         let standing = match line.state {
             PeerState::Left => Standing::Left,
             PeerState::Down => Standing::Offline,
             _ if line.role == Role::Outside => Standing::Outside,
             PeerState::Suspect => Standing::Silent,
+            // A member that was restarted without its data is connected, but does not know the group.
+            PeerState::Up if is_unheard => Standing::Outside,
             PeerState::Up => Standing::Online,
         };
         Self { standing, is_member: line.role == Role::Member }

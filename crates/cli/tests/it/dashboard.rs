@@ -5,6 +5,7 @@ mod access;
 mod chat;
 mod conversation;
 mod cost;
+mod delivery;
 mod health;
 mod pictures;
 mod tour;

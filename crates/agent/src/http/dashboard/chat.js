@@ -3,12 +3,14 @@
 
 import { composer } from "./composer.js";
 import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
-import { peopleList } from "./presence.js";
+import { outbox } from "./outbox.js";
+import { peopleList, unheard } from "./presence.js";
+import { noConnection } from "./source.js";
 
 /** @import { Group } from "./group.js" */
+/** @import { Draft } from "./outbox.js" */
 /** @import { Message, Notice, View } from "./picture.d.ts" */
 /** @typedef {{ key: string, make(): HTMLElement, update?(item: HTMLElement): void }} Row */
-/** @typedef {{ key: string, text: string, after: bigint, position?: bigint }} Draft a text that this page is sending */
 
 const MESSAGES_MAX = 300;
 const NAMES_MAX = 5;
@@ -16,6 +18,8 @@ const NAMES_MAX = 5;
 const RUN_MAX = 10n;
 /** The list follows new messages while the reader is within this many pixels of its end. */
 const END_MARGIN = 2;
+/** The queue of the agent has at least this many characters of each text. */
+const PREFIX_CHARS = 50;
 const MINUTES = new Intl.DateTimeFormat([], { timeStyle: "short" });
 
 /** @param {number | null} [time] */
@@ -87,6 +91,17 @@ const noticeRow = (group, { number, names, verb, time }) =>
 const remarkRow = (text) => ({ key: text, make: () => h("li", { class: "notice" }, text) });
 
 /**
+ * @param {Group} group
+ * @param {Message | undefined} above
+ * @param {Message} below
+ */
+function gapRow(group, above, below) {
+  const position = `#${digits(below.position)}`;
+  const isLoss = group.presence.losses.has(above?.position ?? "0");
+  return remarkRow(isLoss ? `The group has recovered from an outage, and continues at ${position}` : `Some positions before ${position} are not shown`);
+}
+
+/**
  * The last delivered messages, with the notices between them.
  * @param {Group} group
  */
@@ -102,7 +117,7 @@ function deliveredRows(group) {
     const above = messages[at - 1];
     const due = notices.splice(0, notices.findLastIndex(({ after }) => after < message.place) + 1);
     const between = due.map((notice) => noticeRow(group, notice));
-    if (message.place !== (above?.place ?? 0n) + 1n) between.push(remarkRow(`Some positions before #${digits(message.position)} are not shown`));
+    if (message.place !== (above?.place ?? 0n) + 1n) between.push(gapRow(group, above, message));
 
     const isSameRun = above?.sender === message.sender && above.arrived_ms === message.arrived_ms;
     const continues = isSameRun && !between.length && message.place % RUN_MAX !== 0n;
@@ -112,51 +127,109 @@ function deliveredRows(group) {
 }
 
 /**
- * The messages in the queue of the agent, and the drafts that it does not list yet.
+ * A page that has never reached its agent does not know the name of the sender.
+ * @param {Group} group
+ * @param {Draft} draft
+ */
+const draftBubble = (group, { node, text }) => bubble(group, { sender: node ?? group.self ?? "you", text });
+
+/**
+ * @param {string} label
+ * @param {() => void} onclick
+ */
+const action = (label, onclick) => h("button", { type: "button", onclick }, label);
+
+/**
+ * A message that the agent has given back to its writer.
+ * @param {Group} group
+ * @param {Draft} draft
+ * @returns {Row}
+ */
+function failedRow(group, draft) {
+  function make() {
+    const item = draftBubble(group, draft);
+    const outcome = draft.failure?.may_have_arrived ? "It may have arrived" : "Not sent";
+
+    item.classList.replace("pending", "failed");
+    setText(item.querySelector(".place"), "!");
+    item.append(h("span", { class: "choice" }, h("span", { class: "note" }, `${outcome}: ${draft.failure?.reason}.`),
+      action("Send again", () => outbox.sendAgain(draft)), action("Discard", () => outbox.discard(draft))));
+    return item;
+  }
+  return { key: `failed ${draft.id}`, make };
+}
+
+/**
+ * The messages in the queue of the agent, and the drafts that it does not list.
  * @param {Group} group
  * @param {Draft[]} drafts
+ * @param {boolean} isStalled
  * @returns {Row[]}
  */
-function waitingRows(group, drafts) {
+function waitingRows(group, drafts, isStalled) {
   const state = group.ownState();
   /** @type {Message[]} */
   const recent = group.messages.slice(-MESSAGES_MAX);
   // The update of another member can bring a message that still waits here.
   const queue = (state?.order?.queue ?? []).filter((one) => !recent.some(({ sender, time }) => sender === one.sender && time === one.time));
 
-  // A draft is known only by its text until the agent has answered. The agent shortens long texts.
-  /** @type {{ text: string, place?: bigint }[]} */
-  const copies = [...recent, ...queue].filter(({ sender }) => sender === group.self);
-  const unlisted = drafts.filter(({ text, after }) => {
-    const at = copies.findIndex((copy) => (copy.place === undefined || copy.place > after) && copy.text.slice(0, 50) === text.slice(0, 50));
-    if (at >= 0) copies.splice(at, 1);
-    return at < 0;
-  });
+  // The agent has one draft at a time. Its queue has no ids, so the beginning of the text decides which row shows that draft.
+  const sent = drafts.findLast(({ since }) => since);
+  const listed = queue.find(({ sender, text }) => sender === group.self && text.slice(0, PREFIX_CHARS) === sent?.text.slice(0, PREFIX_CHARS));
+  const unlisted = drafts.filter((draft) => !listed || draft !== sent);
 
-  const awaited = [state?.order?.waits_for, state?.waiting_for, state?.quorum ? [] : state?.missing].find((names) => names?.length);
-  const status = awaited ? `waits for ${firstNames(group, awaited)}` : "waits for its turn";
+  const awaited = [state?.order?.waits_for, state?.waiting_for, unheard(state)].find((names) => names?.length);
+  const turn = awaited ? `waits for ${firstNames(group, awaited)}` : "waits for its turn";
+  const status = group.facts.isSilent ? "waits for the connection" : turn;
   const update = (/** @type {HTMLElement} */ item) => setText(item.querySelector(".receipt"), status);
+
+  /** @param {Draft} draft */
+  function draftRow(draft) {
+    // The agent cannot take a message back.
+    const mayDiscard = isStalled && !draft.since;
+    const make = () => {
+      const item = draftBubble(group, draft);
+      if (mayDiscard) item.querySelector(".stamp")?.append(action("Discard", () => outbox.discard(draft)));
+      return item;
+    };
+    return { key: `draft ${draft.id} ${mayDiscard}`, make, update };
+  }
+
+  const whole = queue.map((one) => (one === listed && sent ? { ...one, text: sent.text } : one));
   return [
-    ...queue.map((one) => ({ key: `waiting ${one.sender} ${one.time}`, make: () => bubble(group, one), update })),
-    ...unlisted.map(({ key, text }) => ({ key, make: () => bubble(group, { sender: group.self, text }), update })),
+    ...whole.map((one) => ({ key: `waiting ${one.sender} ${one.time} ${one.text.length}`, make: () => bubble(group, one), update })),
+    ...unlisted.map(draftRow),
   ];
 }
 
 /**
- * The header says for whom a peer waits. Its terminal knows whether `/start without` is possible, and names its condition.
+ * Says why no message gets through, and what to do. The chat has no button for `force`, because only a person can know
+ * that its condition holds.
  * @param {Group} group
  */
 function remedy(group) {
-  const waitsForStart = group.facts.isClassic && !group.facts.isSilent && group.ownState()?.waiting_for.length;
-  return waitsForStart ? "To start without the absent peers, see the terminal of this peer." : "";
+  const { isClassic, isSilent, refusal } = group.facts;
+  const state = group.ownState();
+  const kept = "Your messages stay in this browser, and are sent when it is back.";
+  if (isSilent) return refusal ? "" : `${noConnection(group.self ? group.label(group.self) : undefined)} ${kept}`;
+  if (!state || state.quorum) return "";
+
+  const lacked = unheard(state);
+  const names = firstNames(group, lacked);
+  if (!isClassic) return `Messages wait ${lacked.length ? `for a majority, which lacks ${names}` : "until the agent is in a working group"}. The Overview says what to do.`;
+  if (state.waiting_for.length) return "To start without the absent peers, see the terminal of this peer.";
+  if (state.view === null) return "This peer is not in the group. If most peers were restarted, the chat of one that kept running says what to do.";
+  if (!lacked.length) return "";
+
+  const command = `type /force ${lacked.join(",")} in the terminal of ${group.label(group.self)}`;
+  const running = lacked.filter((name) => state.peers.some(([peer, link]) => peer === name && link === "up"));
+  const cause = running.length ? `${firstNames(group, running)} ${running.length > 1 ? "run" : "runs"} outside of the group, which has no majority` : `Messages wait for ${names}`;
+  return `${cause}. Only if ${names} ${lacked.length > 1 ? "have" : "has"} ended for good or restarted without a data directory, ${command}.`;
 }
 
 /** @type {View["open"]} */
 function open(root, group, redraw) {
-  /** @type {Set<Draft>} */
-  const drafts = new Set();
   const lastPlace = () => group.messages.at(-1)?.place ?? 0n;
-  let sent = 0;
   /** The last position that the reader has seen, and whether the list stays at its end. */
   let read = 0n;
   let follows = true;
@@ -168,24 +241,17 @@ function open(root, group, redraw) {
     redraw();
   }
 
-  /** @param {string} text */
-  function onSend(text) {
-    /** @type {Draft} */
-    const draft = { key: `draft ${sent++}`, text, after: lastPlace() };
-    drafts.add(draft);
+  /** @param {string[]} texts */
+  function accept(texts) {
     follow();
-
-    return (/** @type {string | null} */ position) => {
-      draft.position = BigInt(position ?? 0);
-      redraw();
-    };
+    return outbox.add(texts);
   }
 
   const lines = h("ol", { class: "talk", role: "log", "aria-label": "Messages", tabindex: 0, onscroll: redraw });
   const unread = h("button", { type: "button", class: "unread", onclick: follow });
   const stall = h("p", { class: "stall", role: "status" });
   const legend = `A message with … waits for its turn. With ✓ it has its position, and with ✓✓ all ${group.facts.member}s that are still in the group have it.`;
-  const form = composer("send", `Message to all ${group.facts.member}s`, "Send", onSend, legend);
+  const form = composer("send", `Message to all ${group.facts.member}s`, "Send", accept, legend);
   const people = peopleList(group);
   const rule = `Sorted by Lamport time: a message waits until the clock of every ${group.facts.member} has reached its time.`;
   root.append(h("section", { class: "card conversation" },
@@ -197,12 +263,15 @@ function open(root, group, redraw) {
     // Only the reader scrolls up. A smaller window also moves the end out of sight.
     const isAtEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < END_MARGIN;
     follows = isAtEnd || (follows && lines.scrollTop >= top);
-    for (const draft of drafts) if (draft.position !== undefined && draft.position <= lastPlace()) drafts.delete(draft);
 
-    const rows = [...deliveredRows(group), ...waitingRows(group, [...drafts])];
+    const advice = remedy(group);
+    const drafts = outbox.drafts();
+    const failed = drafts.filter(({ failure }) => failure);
+    const waiting = drafts.filter(({ failure, position }) => !failure && !group.positions.has(position));
+    const rows = [...deliveredRows(group), ...failed.map((draft) => failedRow(group, draft)), ...waitingRows(group, waiting, Boolean(advice))];
     keyed(lines, rows.length ? rows : [remarkRow("No messages yet. Write the first one.")], (/** @type {Row} */ row) => row.key,
       (/** @type {Row} */ row) => row.make(), (/** @type {HTMLElement} */ item, /** @type {Row} */ row) => row.update?.(item));
-    setText(stall, remedy(group));
+    setText(stall, advice);
     people.update();
 
     if (follows) {

@@ -2,10 +2,11 @@
 // An input line that sends its text through the agent. It has the rules of `roundelay chat`.
 
 import { h, setText } from "./draw.js";
-import { send } from "./source.js";
+import { publish } from "./source.js";
 
 const TEXT_BYTES_MAX = 16 << 10;
 const LINES_MAX = 1024;
+const QUEUE_FULL = "not sent: too many messages are waiting for delivery; try again in a moment";
 const HELP = "/send TEXT sends a TEXT that begins with a slash. Pasted lines become one message each.";
 
 /**
@@ -33,35 +34,32 @@ function unknownCommand(word) {
  * @param {"send" | "publish"} command
  * @param {string} label
  * @param {string} button
- * @param {(text: string) => (position: string | null) => void} [onSend] returns a callback for the result
+ * @param {(texts: string[]) => boolean} [accept] takes the texts if it has room; by default, they are published
  * @param {string} [legend] further sentences for /help
  * @returns {HTMLFormElement}
  */
-export function composer(command, label, button, onSend, legend = "") {
+export function composer(command, label, button, accept, legend = "") {
   const input = h("input", { type: "text", autocomplete: "off", placeholder: label, "aria-label": label, onpaste });
   const help = h("p", { class: "help note", role: "status" });
   const error = h("p", { class: "error text", role: "alert" });
-  /** Texts are sent one at a time to keep their order. */
-  let sending = Promise.resolve();
 
   /**
-   * While the text waits for its turn, the browser asks before it closes the page.
-   * @param {string} text
+   * Until the texts are confirmed, the browser asks before it closes the page.
+   * @param {string[]} texts
    */
-  function enqueue(text) {
-    const done = onSend?.(text);
+  function publishAll(texts) {
     const warn = (/** @type {Event} */ event) => event.preventDefault();
     addEventListener("beforeunload", warn);
 
-    sending = sending.then(async () => {
-      removeEventListener("beforeunload", warn);
-      const position = await send(`/api/${command}`, text).catch((reason) => {
-        setText(error, `${error.textContent}\n“${text}” is not confirmed: ${reason.message}`.trimStart());
-        input.value ||= text.trimStart().startsWith("/") ? `/send ${text}` : text;
-        return null;
-      });
-      done?.(position);
+    const published = texts.map(async (text) => {
+      const reason = await publish(text);
+      if (!reason) return;
+
+      setText(error, `${error.textContent}\n“${text}” is not confirmed: ${reason}`.trimStart());
+      input.value ||= text.trimStart().startsWith("/") ? `/send ${text}` : text;
     });
+    Promise.all(published).then(() => removeEventListener("beforeunload", warn));
+    return true;
   }
 
   /**
@@ -69,9 +67,8 @@ export function composer(command, label, button, onSend, legend = "") {
    * @param {string[]} texts
    */
   function submit(texts) {
-    const reason = refusal(texts, command);
+    const reason = refusal(texts, command) || ((accept ?? publishAll)(texts) ? "" : QUEUE_FULL);
     setText(error, reason);
-    if (!reason) texts.forEach(enqueue);
     return !reason;
   }
 

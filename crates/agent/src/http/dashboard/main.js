@@ -14,6 +14,7 @@ import chat from "./chat.js";
 import events from "./events.js";
 import spread from "./spread.js";
 import { storyCard } from "./story.js";
+import { outbox } from "./outbox.js";
 import { begin } from "./source.js";
 
 const VIEWS = { overview, machines, locks, jobs, messages, events, ring, order, gossip, chat };
@@ -68,8 +69,11 @@ function redraw() {
 function open() {
   const names = group.facts.isClassic ? CLASSIC_VIEWS : group.story() ? TOUR_VIEWS : Object.keys(VIEWS);
   const name = names.find((name) => location.hash === `#${name}`) ?? names[0];
-  keyed(nav, names, String, (one) => h("a", { href: `#${one}` }, VIEWS[one].title),
-    (link, one) => set(link, { "aria-current": one === name ? "page" : null }));
+  const failed = outbox.drafts().filter(({ failure }) => failure).length;
+  keyed(nav, names, String, (one) => h("a", { href: `#${one}` }), (link, one) => {
+    set(link, { "aria-current": one === name ? "page" : null });
+    setText(link, VIEWS[one].title + (one === "chat" && failed ? ` (${failed} not confirmed)` : ""));
+  });
 
   const shown = story.shownGroup(name);
   const view = name === "gossip" && shown.story()?.spread ? spread : VIEWS[name];
@@ -100,5 +104,9 @@ theme.addEventListener("click", () => {
   localStorage.setItem("theme", root.dataset.theme);
 });
 
-begin({ group, redraw });
+outbox.open(redraw);
+begin(group, () => {
+  outbox.serve(group.self);
+  redraw();
+});
 drawPage();

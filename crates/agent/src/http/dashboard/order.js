@@ -1,6 +1,6 @@
 // The total order as a space-time diagram: a line for each member, a column for each message.
 
-import { chip, digits, h, keyed, labelWidth, list, s, set, setText, span } from "./draw.js";
+import { chip, digits, h, keyed, labelWidth, list, s, set, setText, shorten, span } from "./draw.js";
 
 const COLUMN = 82;
 /** Where in its column a message is sent and first delivered. */
@@ -18,6 +18,8 @@ const STRIP = 1000;
 const BATCH_MS = 50;
 /** The most rows of the table. */
 const ROWS = 10;
+/** Longer texts are shortened. The chat has all of them. */
+const TEXT_MAX = 200;
 
 /** A column: the message at its sender, with an arrow to each member that delivered it. */
 function column(group, message) {
@@ -191,7 +193,7 @@ function describe(group, message) {
   const times = [...message.held.values()];
   const within = times.includes(null) ? "" : ` within ${span(Math.max(...times) - Math.min(...times))}`;
   const all = missing.length ? `not delivered yet at ${list(missing.map((name) => group.label(name)))}` : `delivered at all ${group.ring.length} ${group.facts.member}s${within}`;
-  return `“${message.text}”: position ${digits(message.position)}, sent by ${group.label(message.sender)} at Lamport time ${message.time}; ${all}. Underlined messages happened before it, dotted ones after it; the others may be concurrent.`;
+  return `“${shorten(message.text, TEXT_MAX)}”: position ${digits(message.position)}, sent by ${group.label(message.sender)} at Lamport time ${message.time}; ${all}. Underlined messages happened before it, dotted ones after it; the others may be concurrent.`;
 }
 
 function open(root, group, redraw) {
@@ -217,7 +219,7 @@ function open(root, group, redraw) {
       : shown.length ? "Point at a message for details, or scroll back to earlier ones."
         : "No messages yet. Send one in the chat.");
     keyed(rows, shown.slice(-ROWS).reverse(), (one) => one.position, (one) =>
-      h("tr", {}, h("td", { class: "number" }, digits(one.position)), h("td", { class: "number" }, one.time), h("td", {}, chip(group, one.sender)), h("td", { class: "text" }, one.text)),
+      h("tr", {}, h("td", { class: "number" }, digits(one.position)), h("td", { class: "number" }, one.time), h("td", {}, chip(group, one.sender)), h("td", { class: "text" }, shorten(one.text, TEXT_MAX))),
     (row, one) => set(row, { class: one === chosen ? "this" : null }));
 
     const order = group.members.get(group.self)?.state?.order;

@@ -10,7 +10,6 @@ import { roleOf } from "./machines.js";
 
 const NOTICES_MAX = 100;
 const LISTED_MAX = 50;
-const ROLES = { member: "", observer: "observer", "not in the group": "waiting" };
 /** The list of machines can be this much behind the messages. */
 const LIST_DELAY_MS = 2000;
 
@@ -18,21 +17,37 @@ const LIST_DELAY_MS = 2000;
  * A machine that does not respond still takes part, because messages wait for it.
  * @param {Machine} [machine]
  */
-const isPresent = (machine) => machine !== undefined && machine.role !== "not in the group" && machine.state !== "offline" && machine.state !== "has left";
+const isPresent = (machine) => machine?.standing === "online" || machine?.standing === "silent";
 
 /**
  * A member that becomes an observer stays in the chat.
  * @param {Machine} [before]
  * @param {Machine} [now]
  */
-function isRemoved(before, now) {
-  const isObserving = now?.role === "observer" && now.state === "online";
-  return before?.role === "member" && before.state !== "has left" && now?.role !== "member" && !isObserving;
-}
+const isRemoved = (before, now) => before?.is_member && before.standing !== "left" && !now?.is_member && now?.standing !== "online";
+
+/**
+ * The members that an agent without a majority lacks, whether or not they run.
+ * @param {MemberState | null} [state]
+ */
+export const unheard = (state) => (state && !state.quorum ? state.members.filter((name) => state.missing.includes(name)) : []);
+
+/**
+ * A member that was restarted without its data is connected, but does not know the group.
+ * @param {Machine} machine
+ * @param {string[]} lacked
+ * @returns {Machine}
+ */
+const asParticipant = (machine, lacked) =>
+  (machine.standing === "online" && lacked.includes(machine.name) ? { ...machine, standing: "outside", level: "wait" } : machine);
 
 export class Presence {
   /** @type {Notice[]} */
   notices = [];
+  /** @type {Set<string>} The positions after which the group has announced a loss. */
+  losses = new Set();
+  /** @type {string[]} */
+  #unheard = [];
   /** @type {Map<string, Machine> | null} */
   #reported = null;
   /** @type {Set<string>} The machines that were reported as offline or removed, and have not come back. */
@@ -46,7 +61,10 @@ export class Presence {
    * @param {string} self
    * @param {MemberState} state
    */
-  notePositions(self, { members, missing = [], order }) {
+  notePositions(self, state) {
+    const { members, missing = [], order } = state;
+    this.#unheard = unheard(state);
+
     // The order of an observer stands still.
     if (!order || !members.includes(self)) {
       this.#reached.clear();
@@ -58,13 +76,19 @@ export class Presence {
     }
   }
 
+  /** @param {{ event: string, after: string }[]} happened */
+  noteLosses(happened) {
+    for (const { event, after } of happened) if (event === "loss") this.losses.add(after);
+  }
+
   /**
    * Compares a new list of machines with the previous one, by the rules of `roundelay chat`.
-   * @param {Map<string, Machine>} machines
+   * @param {Map<string, Machine>} listed
    * @param {Message[]} messages
    * @param {number} time
    */
-  update(machines, messages, time) {
+  update(listed, messages, time) {
+    const machines = new Map([...listed].map(([name, machine]) => [name, asParticipant(machine, this.#unheard)]));
     const before = this.#reported ??= machines;
     // An agent without a group cannot tell who has left it.
     if (![...machines.values()].some(isPresent)) return;
@@ -73,8 +97,8 @@ export class Presence {
     const came = [...machines.keys()].filter((name) => isPresent(machines.get(name)) && !isPresent(before.get(name)));
     const back = came.filter((name) => this.#missed.has(name));
     const gone = [...before.keys()].filter((name) => isPresent(before.get(name)) && !isPresent(machines.get(name)));
-    const left = gone.filter((name) => (machines.get(name)?.state ?? "has left") === "has left");
-    const offline = gone.filter((name) => machines.get(name)?.state === "offline");
+    const left = gone.filter((name) => (machines.get(name)?.standing ?? "left") === "left");
+    const offline = gone.filter((name) => machines.get(name)?.standing === "offline");
     const removed = [...before.keys()].filter((name) => isRemoved(before.get(name), machines.get(name)) && !left.includes(name));
     this.#missed = new Set([...this.#missed, ...offline, ...removed].filter((name) => machines.has(name) && !came.includes(name)));
 
@@ -83,7 +107,7 @@ export class Presence {
     const greeting = messages.find(({ sender, held }) => came.includes(sender) && [...held.values()].every(isRecent));
     const arrival = greeting ? greeting.place - 1n : last;
     const departure = (/** @type {string[]} */ names) => names
-      .map((name) => (before.get(name)?.role === "member" ? this.#reached.get(name) : null) ?? last)
+      .map((name) => (before.get(name)?.is_member ? this.#reached.get(name) : null) ?? last)
       .reduce((earliest, place) => (place < earliest ? place : earliest), last);
     const changes = [
       { names: came.filter((name) => !back.includes(name)), verb: "joined", after: arrival },
@@ -96,6 +120,17 @@ export class Presence {
     const notices = changes.filter(({ names }) => names.length).map((change) => ({ ...change, time, number: this.#count++ }));
     this.notices = [...this.notices, ...notices].slice(-NOTICES_MAX);
   }
+}
+
+/**
+ * @param {Machine} machine
+ * @param {string} [clock]
+ */
+function activity(machine, clock) {
+  if (machine.standing === "outside") return machine.is_member ? "not in the group" : roleOf(machine);
+  if (machine.standing !== "online") return machine.state;
+  if (clock !== undefined) return `clock ${digits(clock)}`;
+  return machine.is_member ? "" : machine.role;
 }
 
 /**
@@ -112,20 +147,19 @@ export function peopleList(group) {
     h("li", {}, h("span", { class: `badge ${level}` }), chip(group, name), h("span", { class: "note" }, name === group.self ? "you" : ""), h("span", { class: "note" }));
 
   frame.update = () => {
-    const all = group.facts.parts.machines?.list ?? [];
+    const lacked = unheard(group.ownState());
+    const all = (group.facts.parts.machines?.list ?? []).map((machine) => asParticipant(machine, lacked));
     const listed = all.slice(0, LISTED_MAX);
-    setText(title, `${digits(all.filter(({ state }) => state === "online").length)} of ${digits(all.length)} online`);
+    setText(title, `${digits(all.filter(({ standing }) => standing === "online").length)} of ${digits(all.length)} online`);
     setText(rest, all.length > LISTED_MAX ? `and ${digits(all.length - LISTED_MAX)} more` : "");
     show(items, listed, item);
 
     const order = group.ownState()?.order;
     const clocks = new Map(order?.clocks);
-    for (const [at, { name, state, role }] of listed.entries()) {
-      const activity = clocks.has(name) ? `clock ${digits(clocks.get(name))}` : ROLES[role];
+    for (const [at, machine] of listed.entries()) {
       const note = items.children[at].lastChild;
-      const absence = state === "not responding" && role === "not in the group" ? roleOf(listed[at]) : state;
-      setText(note, state === "online" ? activity : absence);
-      note.classList.toggle("awaited", Boolean(order?.waits_for.includes(name)));
+      setText(note, activity(machine, clocks.get(machine.name)));
+      note.classList.toggle("awaited", Boolean(order?.waits_for.includes(machine.name)));
     }
   };
   return frame;

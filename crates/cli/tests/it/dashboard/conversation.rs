@@ -109,7 +109,7 @@ fn typed_text_waits_for_pasted_lines() {
     for (position, text) in (1..).zip(["first", "second", "third", "typed"]) {
         assert_eq!(peer.find_message(text)["position"], position);
     }
-    assert_eq!(browser.run(may_close), true);
+    browser.wait(may_close);
 }
 
 /// Starts a peer that is alone in its group, and opens its chat.

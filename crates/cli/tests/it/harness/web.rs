@@ -138,6 +138,26 @@ impl Browser {
         self.call("POST", &format!("{}/url", self.session), &json!({ "url": address }));
     }
 
+    /// Opens a page in a further window, and switches to it. The other windows stay visible.
+    pub(crate) fn open_window(&self, address: &str) -> String {
+        let path = format!("{}/window/new", self.session);
+        let window = self.call("POST", &path, &json!({ "type": "window" }));
+        let window = window["handle"].as_str().unwrap();
+
+        self.switch_to(window);
+        self.open(address);
+        window.into()
+    }
+
+    pub(crate) fn switch_to(&self, window: &str) {
+        self.call("POST", &format!("{}/window", self.session), &json!({ "handle": window }));
+    }
+
+    /// Closes the current window. The next step has to switch to another one.
+    pub(crate) fn close_window(&self) {
+        self.call("DELETE", &format!("{}/window", self.session), &json!({}));
+    }
+
     /// Loads the page again, and waits for the new document.
     pub(crate) fn reload(&self) {
         self.call("POST", &format!("{}/refresh", self.session), &json!({}));
