@@ -339,7 +339,8 @@ impl Page {
             .any(|it| it.state == PeerState::Up && state.unheard.contains(&it.name))
         {
             return Some(
-                "no majority: members have forgotten the group; run `roundelay doctor`".into(),
+                "no majority, although members are running; `roundelay doctor` says what to do"
+                    .into(),
             );
         }
         if !state.quorum {

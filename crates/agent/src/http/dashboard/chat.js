@@ -4,7 +4,7 @@
 import { composer } from "./composer.js";
 import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
 import { outbox } from "./outbox.js";
-import { peopleList, unheard } from "./presence.js";
+import { participants, peopleList, unheard } from "./presence.js";
 import { noConnection } from "./source.js";
 
 /** @import { Group } from "./group.js" */
@@ -216,15 +216,18 @@ function remedy(group) {
 
   const lacked = unheard(state);
   const names = firstNames(group, lacked);
-  if (!isClassic) return `Messages wait ${lacked.length ? `for a majority, which lacks ${names}` : "until the agent is in a working group"}. The Overview says what to do.`;
+  const awaited = lacked.length ? `a majority, which lacks ${names}` : "a working group";
+  if (!isClassic) return `Messages wait for ${awaited}. roundelay doctor says what to do.`;
+
   if (state.waiting_for.length) return "To start without the absent peers, see the terminal of this peer.";
   if (state.view === null) return "This peer is not in the group. If most peers were restarted, the chat of one that kept running says what to do.";
   if (!lacked.length) return "";
 
   const command = `type /force ${lacked.join(",")} in the terminal of ${group.label(group.self)}`;
-  const running = lacked.filter((name) => state.peers.some(([peer, link]) => peer === name && link === "up"));
+  const running = participants(group).filter((one) => one.is_member && one.standing === "outside").map(({ name }) => name);
   const cause = running.length ? `${firstNames(group, running)} ${running.length > 1 ? "run" : "runs"} outside of the group, which has no majority` : `Messages wait for ${names}`;
-  return `${cause}. Only if ${names} ${lacked.length > 1 ? "have" : "has"} ended for good or restarted without a data directory, ${command}.`;
+  const subject = lacked.length > 1 ? `${names} have` : `${names} has`;
+  return `${cause}. Only if ${subject} ended for good or restarted without a data directory, ${command}.`;
 }
 
 /** @type {View["open"]} */

@@ -32,8 +32,6 @@ export interface Machine {
   state: "online" | "not responding" | "has left" | "offline";
   level: Level;
   address: string;
-  standing: "online" | "silent" | "outside" | "offline" | "left";
-  is_member: boolean;
   zone?: string;
   remark?: string;
 }
@@ -143,7 +141,6 @@ export interface MemberState {
   quorum: boolean;
   waiting_for: string[];
   missing: string[];
-  peers: [string, "up" | "suspect" | "down" | "left"][];
   order: { position: string; stable: string; clocks: [string, string][]; queue: Waiting[]; waits_for: string[] } | null;
   story?: Story;
 }

@@ -7,6 +7,7 @@ import { roleOf } from "./machines.js";
 
 /** @import { Group } from "./group.js" */
 /** @import { Machine, MemberState, Message, Notice } from "./picture.d.ts" */
+/** @typedef {Machine & { standing: "online" | "silent" | "outside" | "offline" | "left", is_member: boolean }} Participant */
 
 const NOTICES_MAX = 100;
 const LISTED_MAX = 50;
@@ -15,14 +16,14 @@ const LIST_DELAY_MS = 2000;
 
 /**
  * A machine that does not respond still takes part, because messages wait for it.
- * @param {Machine} [machine]
+ * @param {Participant} [machine]
  */
 const isPresent = (machine) => machine?.standing === "online" || machine?.standing === "silent";
 
 /**
  * A member that becomes an observer stays in the chat.
- * @param {Machine} [before]
- * @param {Machine} [now]
+ * @param {Participant} [before]
+ * @param {Participant} [now]
  */
 const isRemoved = (before, now) => before?.is_member && before.standing !== "left" && !now?.is_member && now?.standing !== "online";
 
@@ -34,12 +35,19 @@ export const unheard = (state) => (state && !state.quorum ? state.members.filter
 
 /**
  * A member that was restarted without its data is connected, but does not know the group.
- * @param {Machine} machine
+ * @param {Participant} machine
  * @param {string[]} lacked
- * @returns {Machine}
+ * @returns {Participant}
  */
 const asParticipant = (machine, lacked) =>
   (machine.standing === "online" && lacked.includes(machine.name) ? { ...machine, standing: "outside", level: "wait" } : machine);
+
+/** @param {Group} group */
+export function participants(group) {
+  const machines = /** @type {Participant[]} */ (group.facts.parts.machines?.list ?? []);
+  const lacked = unheard(group.ownState());
+  return lacked.length ? machines.map((machine) => asParticipant(machine, lacked)) : machines;
+}
 
 export class Presence {
   /** @type {Notice[]} */
@@ -48,7 +56,7 @@ export class Presence {
   losses = new Set();
   /** @type {string[]} */
   #unheard = [];
-  /** @type {Map<string, Machine> | null} */
+  /** @type {Map<string, Participant> | null} */
   #reported = null;
   /** @type {Set<string>} The machines that were reported as offline or removed, and have not come back. */
   #missed = new Set();
@@ -83,7 +91,7 @@ export class Presence {
 
   /**
    * Compares a new list of machines with the previous one, by the rules of `roundelay chat`.
-   * @param {Map<string, Machine>} listed
+   * @param {Map<string, Participant>} listed
    * @param {Message[]} messages
    * @param {number} time
    */
@@ -123,7 +131,7 @@ export class Presence {
 }
 
 /**
- * @param {Machine} machine
+ * @param {Participant} machine
  * @param {string} [clock]
  */
 function activity(machine, clock) {
@@ -143,14 +151,16 @@ export function peopleList(group) {
   const items = h("ul", { "aria-label": "Participants", tabindex: 0 });
   const rest = h("p", { class: "note" });
   const frame = h("aside", { class: "people" }, title, items, rest);
-  const item = (/** @type {Machine} */ { name, level }) =>
+  const item = (/** @type {Participant} */ { name, level }) =>
     h("li", {}, h("span", { class: `badge ${level}` }), chip(group, name), h("span", { class: "note" }, name === group.self ? "you" : ""), h("span", { class: "note" }));
 
   frame.update = () => {
-    const lacked = unheard(group.ownState());
-    const all = (group.facts.parts.machines?.list ?? []).map((machine) => asParticipant(machine, lacked));
+    const all = participants(group);
     const listed = all.slice(0, LISTED_MAX);
-    setText(title, `${digits(all.filter(({ standing }) => standing === "online").length)} of ${digits(all.length)} online`);
+    // Before the group starts, every machine that runs is outside of it.
+    const isStarting = Boolean(group.ownState()?.waiting_for.length);
+    const online = all.filter(({ standing }) => standing === "online" || (isStarting && standing === "outside"));
+    setText(title, online.length ? `${digits(online.length)} of ${digits(all.length)} online` : "Participants");
     setText(rest, all.length > LISTED_MAX ? `and ${digits(all.length - LISTED_MAX)} more` : "");
     show(items, listed, item);
 

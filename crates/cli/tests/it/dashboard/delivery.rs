@@ -96,9 +96,11 @@ fn wait_conversation(browser: &Browser, texts: &[&str]) {
     ));
 }
 
-/// Waits until the only waiting message is in the queue of the peer, which gives it a Lamport time.
-fn wait_queued(browser: &Browser) {
-    browser.wait_text(".pending .lamport", "Lamport");
+/// Waits until the page has given its only waiting message to a peer without a majority. It cannot be discarded then.
+fn wait_handed_over(browser: &Browser) {
+    browser.wait_text(".stall", "Messages wait for p2 and p3");
+    browser.wait_count(".pending", 1);
+    browser.wait_count(".pending button", 0);
 }
 
 fn click(browser: &Browser, selector: &str) {
@@ -134,7 +136,8 @@ fn terminal_message_outlasts_a_crash_of_the_majority() {
 
     peers.signal_others("STOP");
     terminal.press("hello\r");
-    terminal.wait_text("waits for p2");
+    terminal.wait_text("no majority");
+    terminal.wait_text("│ hello");
 
     peers.restart(&[1, 2]);
     terminal.wait_text("✓✓");
@@ -148,7 +151,7 @@ fn waiting_messages_outlast_a_reload() {
 
     peers.signal_others("STOP");
     say(&browser, "one");
-    wait_queued(&browser);
+    wait_handed_over(&browser);
     say(&browser, "two");
 
     for _ in 0..2 {
@@ -198,7 +201,7 @@ fn chat_says_what_to_do_after_peers_have_forgotten_the_group() {
     browser.save_screenshot("chat-forgotten");
 
     terminal.wait_text("p1 · 2 not in the group · 1 online");
-    terminal.wait_text("run `roundelay doctor`");
+    terminal.wait_text("`roundelay doctor` says what to do");
 
     browser.open_window(&peers.page(1));
     browser.wait_text(".stall", "the chat of one that kept running says what to do");
@@ -224,7 +227,7 @@ fn long_messages_can_be_read() {
 
     peers.signal_others("STOP");
     paste(&text);
-    wait_queued(&browser);
+    wait_handed_over(&browser);
     browser.wait_text(".pending p", &text);
     peers.signal_others("CONT");
 
@@ -299,7 +302,7 @@ fn messages_outlast_a_restart_of_the_own_peer() {
     // The others may or may not get this message before p1 ends.
     peers.signal_others("STOP");
     say(&browser, "in doubt");
-    wait_queued(&browser);
+    wait_handed_over(&browser);
     peers.all[0].kill();
     peers.signal_others("CONT");
 
@@ -324,7 +327,7 @@ fn writer_decides_about_a_message_to_a_former_group() {
 
     peers.signal_others("STOP");
     say(&browser, "hello");
-    wait_queued(&browser);
+    wait_handed_over(&browser);
     browser.show("order");
 
     peers.restart(&[0, 1, 2]);
@@ -337,6 +340,27 @@ fn writer_decides_about_a_message_to_a_former_group() {
     click(&browser, ".failed button");
     wait_conversation(&browser, &["hello"]);
     peers.expect_once(&["hello"]);
+}
+
+#[test]
+fn chat_of_an_agent_names_the_missing_majority() {
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::listed(3, "--data-dir $NAME");
+    browser.open(&format!("http://{}/#chat", group.address(0)));
+    browser.wait_health("All 3 members are online");
+
+    group.kill(&[1, 2]);
+    browser.wait_text(".stall", "a majority, which lacks web2 and web3");
+    say(&browser, "hello");
+    browser.resize((390, 700));
+    browser.wait_text(".pending", "hello");
+    browser.save_screenshot("chat-phone");
+
+    for index in [1, 2] {
+        group.start_listed(index, "--data-dir $NAME");
+    }
+    wait_conversation(&browser, &["hello"]);
+    assert_eq!(group.json(0, "deliveries --once")["text"], "hello");
 }
 
 #[test]
