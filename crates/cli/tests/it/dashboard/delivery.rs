@@ -1,7 +1,7 @@
 //! A typed message arrives exactly once, or stays in front of its writer.
 
 use crate::harness::{
-    Dir, Group, Process, all_join, kill_all,
+    Dir, Group, Process, all_join, all_receive, kill_all,
     terminal::{Terminal, has_terminal},
     web::Browser,
 };
@@ -46,6 +46,12 @@ impl Peers {
 
         terminal.wait_text("p1 · 3 online");
         terminal
+    }
+
+    /// A crash of the majority causes a loss only in a group that has delivered a message.
+    fn begin_conversation(&mut self) {
+        self.all[0].say("before");
+        all_receive(&mut self.all, "before");
     }
 
     /// Signals p2 and p3. They are the majority, so a message of p1 waits for as long as they are stopped.
@@ -112,6 +118,7 @@ fn click(browser: &Browser, selector: &str) {
 fn message_outlasts_a_crash_of_the_majority() {
     let Some(browser) = Browser::start() else { return };
     let mut peers = Peers::with_chat(&browser, WITH_DATA);
+    peers.begin_conversation();
 
     peers.signal_others("STOP");
     say(&browser, "hello");
@@ -121,7 +128,7 @@ fn message_outlasts_a_crash_of_the_majority() {
     peers.restart(&[1, 2]);
     browser.wait_text("tbody", "hello");
     browser.show("chat");
-    wait_conversation(&browser, &["hello"]);
+    wait_conversation(&browser, &["before", "hello"]);
     peers.expect_once(&["hello"]);
     browser.expect_no_errors();
 }
@@ -132,6 +139,7 @@ fn terminal_message_outlasts_a_crash_of_the_majority() {
         return;
     }
     let mut peers = Peers::start(WITH_DATA);
+    peers.begin_conversation();
     let mut terminal = peers.terminal();
 
     peers.signal_others("STOP");
@@ -172,8 +180,7 @@ fn waiting_messages_outlast_a_reload() {
 fn conversation_is_there_after_an_outage() {
     let Some(browser) = Browser::start() else { return };
     let mut peers = Peers::with_chat(&browser, WITH_DATA);
-    say(&browser, "before");
-    wait_conversation(&browser, &["before"]);
+    peers.begin_conversation();
 
     peers.restart(&[1, 2]);
     all_join(&mut peers.all[1..]);
