@@ -78,7 +78,9 @@ export class Group {
 
   #delivered(member, message, now) {
     let known = this.positions.get(message.position);
-    if (known && (known.time !== message.time || known.sequence !== message.sequence || known.text !== message.text)) {
+    const differs = known && (known.time !== message.time || known.sequence !== message.sequence || known.text !== message.text);
+    const goesBack = member.name === this.self && BigInt(message.position) < (this.messages.find(({ held }) => held.has(this.self))?.place ?? 0n);
+    if (differs || goesBack) {
       // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];

@@ -30,6 +30,8 @@ export interface Machine {
   role: "member" | "observer" | "not in the group";
   witness?: true;
   state: "online" | "not responding" | "has left" | "offline";
+  standing: "online" | "silent" | "outside" | "offline" | "left";
+  is_member: boolean;
   level: Level;
   address: string;
   zone?: string;

@@ -7,7 +7,6 @@ import { roleOf } from "./machines.js";
 
 /** @import { Group } from "./group.js" */
 /** @import { Machine, MemberState, Message, Notice } from "./picture.d.ts" */
-/** @typedef {Machine & { standing: "online" | "silent" | "outside" | "offline" | "left", is_member: boolean }} Participant */
 
 const NOTICES_MAX = 100;
 const LISTED_MAX = 50;
@@ -16,14 +15,14 @@ const LIST_DELAY_MS = 2000;
 
 /**
  * A machine that does not respond still takes part, because messages wait for it.
- * @param {Participant} [machine]
+ * @param {Machine} [machine]
  */
 const isPresent = (machine) => machine?.standing === "online" || machine?.standing === "silent";
 
 /**
  * A member that becomes an observer stays in the chat.
- * @param {Participant} [before]
- * @param {Participant} [now]
+ * @param {Machine} [before]
+ * @param {Machine} [now]
  */
 const isRemoved = (before, now) => before?.is_member && before.standing !== "left" && !now?.is_member && now?.standing !== "online";
 
@@ -35,16 +34,16 @@ export const unheard = (state) => (state && !state.quorum ? state.members.filter
 
 /**
  * A member that was restarted without its data is connected, but does not know the group.
- * @param {Participant} machine
+ * @param {Machine} machine
  * @param {string[]} lacked
- * @returns {Participant}
+ * @returns {Machine}
  */
 const asParticipant = (machine, lacked) =>
   (machine.standing === "online" && lacked.includes(machine.name) ? { ...machine, standing: "outside", level: "wait" } : machine);
 
 /** @param {Group} group */
 export function participants(group) {
-  const machines = /** @type {Participant[]} */ (group.facts.parts.machines?.list ?? []);
+  const machines = group.facts.parts.machines?.list ?? [];
   const lacked = unheard(group.ownState());
   return lacked.length ? machines.map((machine) => asParticipant(machine, lacked)) : machines;
 }
@@ -56,7 +55,7 @@ export class Presence {
   losses = new Set();
   /** @type {string[]} */
   #unheard = [];
-  /** @type {Map<string, Participant> | null} */
+  /** @type {Map<string, Machine> | null} */
   #reported = null;
   /** @type {Set<string>} The machines that were reported as offline or removed, and have not come back. */
   #missed = new Set();
@@ -91,7 +90,7 @@ export class Presence {
 
   /**
    * Compares a new list of machines with the previous one, by the rules of `roundelay chat`.
-   * @param {Map<string, Participant>} listed
+   * @param {Map<string, Machine>} listed
    * @param {Message[]} messages
    * @param {number} time
    */
@@ -131,7 +130,7 @@ export class Presence {
 }
 
 /**
- * @param {Participant} machine
+ * @param {Machine} machine
  * @param {string} [clock]
  */
 function activity(machine, clock) {
@@ -151,7 +150,7 @@ export function peopleList(group) {
   const items = h("ul", { "aria-label": "Participants", tabindex: 0 });
   const rest = h("p", { class: "note" });
   const frame = h("aside", { class: "people" }, title, items, rest);
-  const item = (/** @type {Participant} */ { name, level }) =>
+  const item = (/** @type {Machine} */ { name, level }) =>
     h("li", {}, h("span", { class: `badge ${level}` }), chip(group, name), h("span", { class: "note" }, name === group.self ? "you" : ""), h("span", { class: "note" }));
 
   frame.update = () => {

@@ -36,7 +36,7 @@
 
   /** The picture has 10,000 machines, which it sends once. */
   const machines = { view: "3", summary: "50 members, 9,950 observers", list: Array.from({ length: 10_000 }, (_, at) => (
-    { name: `web${at + 1}`, label: `web${at + 1}`, color: at, role: at < MEMBERS ? "member" : "observer", state: "online", level: "good", address: `10.0.0.${at}:7464` })) };
+    { name: `web${at + 1}`, label: `web${at + 1}`, color: at, role: at < MEMBERS ? "member" : "observer", state: "online", standing: "online", is_member: at < MEMBERS, level: "good", address: `10.0.0.${at}:7464` })) };
   const picture = (isFirst) => {
     const holders = [{ name: after(fence, 0), fence: String(fence + 1), since_ms: null, remarks: [] }];
     const waiters = [1, 2, 3].map((next) => ({ name: after(fence, next), count: 1 }));

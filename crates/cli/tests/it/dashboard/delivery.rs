@@ -350,6 +350,22 @@ fn writer_decides_about_a_message_to_a_former_group() {
 }
 
 #[test]
+fn new_group_replaces_a_long_conversation() {
+    let Some(browser) = Browser::start() else { return };
+    let mut peers = Peers::start("");
+    for line in 1..=210 {
+        peers.all[0].say(&format!("line {line}"));
+    }
+    all_receive(&mut peers.all, "line 210");
+    browser.open(&peers.page(0));
+    browser.wait_text(".talk", "line 210");
+
+    peers.restart(&[0, 1, 2]);
+    say(&browser, "hello");
+    wait_conversation(&browser, &["hello"]);
+}
+
+#[test]
 fn chat_of_an_agent_names_the_missing_majority() {
     let Some(browser) = Browser::start() else { return };
     let mut group = Group::listed(3, "--data-dir $NAME");
