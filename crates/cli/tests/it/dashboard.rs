@@ -211,7 +211,7 @@ fn browser_shows_events() {
         assert_eq!([&message["sender"], &message["text"]], ["web1", "hello from the browser"]);
         assert_eq!(message["position"], 2);
     }
-    check_causes(&browser);
+    check_causes(&browser, &group);
     assert_eq!(browser.run("return window.hacked"), Value::Null);
     browser.wait_count("main img, main script", 0);
     browser.expect_no_errors();
@@ -241,13 +241,20 @@ fn check_rumor_tree(browser: &Browser) {
 }
 
 /// Selecting a message marks those that happened before and after it.
-fn check_causes(browser: &Browser) {
+fn check_causes(browser: &Browser, group: &Group) {
+    let time_of = |position| {
+        let mut reader = group.spawn(0, &format!("deliveries --from {position} --output json"));
+        reader.wait_for("delivered")["time"].as_u64().unwrap()
+    };
+    // On a busy machine, a member can be late. The time then jumps, and proves no cause.
+    let marked = if time_of(2) == time_of(1) + 1 { 2 } else { 1 };
+
     browser.show("order");
     browser.wait_count(".message", 2);
     browser.run(
         "document.querySelectorAll('.message')[1].dispatchEvent(new PointerEvent('pointerenter'))",
     );
-    browser.wait_count(".message.before, .message.this", 2);
+    browser.wait_count(".message.before, .message.this", marked);
     browser.save_screenshot("dashboard-causes");
 }
 
