@@ -97,6 +97,14 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
         || judge.silences(before_grant).iter().any(breaks_link)
         || judge.has_hit(machine, *granted, &ends)
         || !judge.time_cut_off(machine, *granted).is_zero()
+        || lacks_only_partner(judge, machine, before_grant)
+}
+
+/// Whether the other one of two members has failed. A witness extends no lease until it has replaced that member.
+fn lacks_only_partner(judge: &Judge, machine: &str, since: Duration) -> bool {
+    let hits_partner =
+        |it: &Entry| it.fact.is_failure() && it.machine != machine && judge.is_member(&it.machine);
+    judge.member_count() == 2 && judge.since(since).iter().any(hits_partner)
 }
 
 /// Whether the first lease of an ordinary lock has run out, because its own agent, the member that has granted it, or the majority stalls.

@@ -83,6 +83,21 @@ fn failure_at_the_grant_excuses_only_the_holders_of_the_failed_member() {
 }
 
 #[test]
+fn failure_of_the_only_other_member_excuses_a_new_holder() {
+    let locks = locks();
+    locks.judge.view(2, &["n0", "n1"]);
+    let early = locks.on_grant("n0", READER, 1, None);
+    trace::advance(secs(5));
+    locks.judge.record("n1", Fact::Crashed);
+    let late = locks.on_grant("n0", READER, 2, None);
+
+    locks.on_loss(&late, "lost");
+    locks.judge.expect_excuses(&[Excuse::NotYetAHold]);
+    locks.on_loss(&early, "lost");
+    locks.judge.expect_violation("lost");
+}
+
+#[test]
 fn stop_excuses_only_the_holders_that_began_at_a_failure() {
     let locks = locks();
     let early = locks.on_grant("n0", READER, 1, None);
