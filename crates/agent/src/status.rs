@@ -103,6 +103,7 @@ impl StatusSource {
         let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };
         let order = status.order.as_ref().filter(|_| view > 0);
         let send_ids = node.view().is_some();
+        let late = status.change.iter().filter(|_| !node.observes()).flat_map(|it| &it.late);
 
         let own = v1::StatusResponse {
             node: node.name().to_string(),
@@ -139,6 +140,7 @@ impl StatusSource {
             full_members: node.full_members().iter().map(ToString::to_string).collect(),
             history: self.archive.status(),
             is_alone: !is_connected(&status),
+            late_members: late.map(|id| node.name_of(*id)).collect(),
         };
 
         if let Some(member) = member {

@@ -12,6 +12,10 @@ use tokio::time::{Instant, sleep_until};
 
 /// A member with a quota knows of its stalls after this time.
 const NOTICE: Duration = secs(8);
+/// An idle observer reads the status of its member within this time.
+const CHECK_OF_OBSERVER: Duration = secs(6);
+/// The machine after three members.
+const OBSERVER: usize = 3;
 /// The number of timed messages. They begin at even steps across the period of a quota.
 const SAMPLES: u32 = 10;
 
@@ -77,6 +81,40 @@ fn send_does_not_wait_for_a_member_with_short_stalls() {
             assert_eq!(fleet.judge.newest_view(), view);
         });
     }
+}
+
+#[test]
+fn observer_avoids_a_member_with_short_stalls() {
+    on_fleet(Setup { observers: 1, ..durable(3) }, |fleet| {
+        fleet.wait(secs(5));
+        let sick = fleet.member_of(OBSERVER);
+        fleet.send(OBSERVER, "first");
+        let usual = fleet.time_sends(OBSERVER, Quota::SHORT_STALLS[2]);
+
+        let quota = Quota::SHORT_STALLS[1];
+        fleet.set_quota(sick, quota);
+        fleet.wait(NOTICE + CHECK_OF_OBSERVER);
+        let longest = fleet.time_sends(OBSERVER, quota);
+        assert!(longest <= usual + millis(10), "{longest:?}, not {usual:?}");
+
+        fleet.heal();
+        fleet.wait(secs(60));
+        assert_eq!(fleet.member_of(OBSERVER), sick, "the observers no longer spread evenly");
+    });
+}
+
+#[test]
+fn observer_stays_if_most_members_stall() {
+    on_fleet(Setup { observers: 1, ..durable(3) }, |fleet| {
+        fleet.wait(secs(5));
+        let member = fleet.member_of(OBSERVER);
+
+        for sick in [(member + 1) % 3, member] {
+            fleet.set_quota(sick, Quota::SHORT_STALLS[1]);
+        }
+        fleet.wait(secs(60));
+        assert_eq!(fleet.member_of(OBSERVER), member);
+    });
 }
 
 #[test]

@@ -41,8 +41,8 @@ pub(crate) struct Upstream {
     readiness: watch::Sender<Readiness>,
     /// Makes the follower ask for the status of its member.
     check_wanted: Notify,
-    /// Tells the follower that its member has lost the majority.
-    majority_lost: Notify,
+    /// Tells the follower that its member has lost the majority, or has become late.
+    member_worsened: Notify,
 }
 
 /// A connected member.
@@ -76,7 +76,7 @@ impl Upstream {
             current: watch::Sender::new(None),
             readiness,
             check_wanted: Notify::new(),
-            majority_lost: Notify::new(),
+            member_worsened: Notify::new(),
         }
     }
 

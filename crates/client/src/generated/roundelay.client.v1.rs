@@ -1151,6 +1151,9 @@ pub struct StatusResponse {
     /// Whether no other agent is connected to this one.
     #[prost(bool, tag = "51")]
     pub is_alone: bool,
+    /// The members that have short stalls or a bad network, by their own account. Not set by an observer.
+    #[prost(string, repeated, tag = "52")]
+    pub late_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The ordered messages that an agent stores.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

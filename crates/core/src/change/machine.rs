@@ -374,6 +374,7 @@ impl ViewChange {
             wedged: member.is_wedged(),
             quorum: self.node.quorum,
             unheard: each(unheard).map(|position| member.id(position)).collect(),
+            late: each(member.connectivity.late).map(|position| member.id(position)).collect(),
             complete: member.is_complete(),
             ignored: self.node.ignored.count(),
         }

@@ -404,6 +404,8 @@ pub struct Status {
     pub quorum: bool,
     /// The members that this node cannot hear, or that run without knowing of the view.
     pub unheard: Vec<NodeId>,
+    /// The members that call themselves late, which may include this one (V16).
+    pub late: Vec<NodeId>,
     /// Whether every member has reported in this view that it has caught up (V4).
     pub complete: bool,
     /// The number of ignored messages that no correct node could have sent.

@@ -50,6 +50,14 @@ impl Candidates {
         Self { voters, others, delay: SPREAD_PER_NODE * place as u32, spread }
     }
 
+    /// Ranks the late members last, because every call of an observer waits for the stalls of its member (V16).
+    pub(super) fn avoid(&mut self, late: &[String]) {
+        // Under a load that hits most members, the observers would only overload the few others.
+        if 2 * late.len() < self.voters.len() {
+            self.voters.sort_by_key(|member| late.iter().any(|name| name == member.name.as_str()));
+        }
+    }
+
     /// How long a member may take to answer. In a large fleet, a slow one is busy with other observers. If they gave up,
     /// their handshakes would overload the next member, too. A new plan shows a failed member earlier.
     pub(super) fn patience(&self) -> Duration {
