@@ -191,7 +191,9 @@ fn distant_newcomer_skips_the_messages_that_nobody_keeps() {
             let has_restarted = step.node == newcomer && step.time >= Time::ZERO + secs(30);
             for event in step.events().filter(|_| has_restarted) {
                 match event {
-                    Event::Order(multicast::Event::Missed { from, to }) => missed.push(*from..=*to),
+                    Event::Order(multicast::Event::Missed { from, to }) => {
+                        missed.push((*from, *to))
+                    }
                     Event::Order(multicast::Event::Delivered(it)) => delivered.push(it.position),
                     _ => {}
                 }
@@ -199,7 +201,7 @@ fn distant_newcomer_skips_the_messages_that_nobody_keeps() {
         });
 
         // Each member keeps only the last of the three messages.
-        assert_eq!(missed, [1..=2], "seed {}", scenario.seed);
+        assert_eq!(missed, [(1, 2)], "seed {}", scenario.seed);
         assert_eq!(delivered.first(), Some(&3), "seed {}", scenario.seed);
     }
 }

@@ -30,10 +30,9 @@ pub(crate) fn in_group(
         format!("no answer from {names}, so the lock ends unless it is renewed")
     } else if !has_majority && lock.holders.iter().any(|holder| holder.unrenewed) {
         "nobody can renew it until the group has a majority again".into()
-    } else if let Some(names) = machines(lock, |holder| holder.unrenewed) {
-        format!("nothing on {names} renews the lock, so it is free when it expires")
     } else {
-        return None;
+        let names = machines(lock, |holder| holder.unrenewed)?;
+        format!("nothing on {names} renews the lock, so it is free when it expires")
     };
     Some(observed(reason))
 }
