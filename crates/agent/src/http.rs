@@ -276,6 +276,8 @@ struct SendRequest {
     id: Option<String>,
     /// Set in a repetition: the answer of [`mark`] from before the first attempt.
     since: Option<String>,
+    /// The agent for which it was typed. A tunnel can lead to another one before the page notices.
+    node: Option<String>,
 }
 
 /// A text that a user publishes from the dashboard.
@@ -291,6 +293,10 @@ async fn mark(State(front): State<Arc<FrontEnd>>) -> Response {
 
 /// The page repeats its request after status 503, and gives the message back to its writer after status 409.
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
+    if let Some(node) = request.node.filter(|node| node != front.status.node.name().as_str()) {
+        return unavailable(format!("this message is for {node}; connect to that agent"));
+    }
+
     let Ok(since) = request.since.as_deref().map(serde_json::from_str).transpose() else {
         return (StatusCode::BAD_REQUEST, "`since` must be an answer of /api/mark\n")
             .into_response();

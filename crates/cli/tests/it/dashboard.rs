@@ -113,6 +113,8 @@ fn cross_site_requests_are_refused() {
     // Browsers must not make gRPC calls.
     let leave = "POST /roundelay.client.v1.Agent/Leave";
     assert_eq!(request(port, leave, &["Content-Type: application/grpc"], "").status, 405);
+    let for_another_agent = r#"{"text":"hello","node":"db1"}"#;
+    assert_eq!(request(port, "POST /api/send", &[JSON], for_another_agent).status, 503);
     assert_eq!(post(&[JSON, &format!("Origin: http://localhost:{port}")]), 200);
     assert_eq!(group.json(0, "status")["position"], 1);
     group.stop();

@@ -10,7 +10,7 @@ import { post } from "./source.js";
  * @typedef {object} Draft
  * @property {string} id
  * @property {string | null} node the agent for which it was typed; a tunnel can lead to another one later
- * @property {number} number its place among the drafts
+ * @property {number} number the time at which it was typed, which also orders the drafts
  * @property {string} text
  * @property {string} [since] the mark of the agent from before the first attempt
  * @property {string} [position]
@@ -22,6 +22,9 @@ const DRAFTS_MAX = 1024;
 const RETRY_MS = 500;
 /** A draft with a position stays this long, because the feed can bring its message after the answer. */
 const LINGER_MS = 2000;
+/** A page that opens gives older drafts back to their writer, because another group may use the address by now. */
+const STALE_MS = 10 * 60_000;
+const STALE = { reason: "it was typed long before this page was opened", may_have_arrived: false };
 const [CONFLICT, SERVER_ERROR] = [409, 500];
 
 /**
@@ -32,6 +35,12 @@ const load = (key) => JSON.parse(localStorage.getItem(key) ?? "null");
 
 /** @param {Draft} draft */
 const isWaiting = ({ position, failure }) => !position && !failure;
+
+/**
+ * After its first attempt, a draft needs no such limit: its mark names the group.
+ * @param {Draft} draft
+ */
+const isStale = (draft) => isWaiting(draft) && !draft.since && Date.now() - draft.number > STALE_MS;
 
 class Outbox {
   /** @type {Map<string, Draft>} A copy of the stored drafts, by their keys. */
@@ -45,6 +54,7 @@ class Outbox {
   open(onChange) {
     this.#onChange = onChange;
     for (const key of Object.keys(localStorage).filter((key) => key.startsWith(PREFIX))) this.#note(key, load(key));
+    for (const draft of [...this.#drafts.values()].filter(isStale)) this.#save({ ...draft, failure: STALE });
 
     addEventListener("storage", ({ key, newValue }) => {
       if (key?.startsWith(PREFIX)) this.#note(key, JSON.parse(newValue ?? "null"));
@@ -165,7 +175,7 @@ class Outbox {
     const attempted = { since, ...draft };
     this.#save(attempted);
 
-    const answer = await post("/api/send", { id: draft.id, text: draft.text, since: draft.since });
+    const answer = await post("/api/send", { id: draft.id, text: draft.text, since: draft.since, node: draft.node ?? this.#node });
     this.#save({ ...attempted, ...await outcome(answer, draft) });
   }
 }

@@ -33,6 +33,7 @@ impl Peers {
 
         browser.open(&peers.page(0));
         browser.wait_health("All 3 peers are online");
+        browser.wait_count("body:not(.loading) .composer", 1);
         peers
     }
 
@@ -174,6 +175,22 @@ fn waiting_messages_outlast_a_reload() {
     peers.expect_once(&["one", "two"]);
     assert_eq!(peers.all[0].find_message("the end")["position"], 3, "no copy has a position");
     browser.expect_no_errors();
+}
+
+/// The port may have served another group when the draft was typed.
+#[test]
+fn old_draft_waits_for_its_writer() {
+    let Some(browser) = Browser::start() else { return };
+    let mut peers = Peers::with_chat(&browser, "");
+
+    let draft = json!({ "id": "old", "node": "p1", "number": 1, "text": "yesterday" });
+    browser.run(&format!("localStorage.setItem('draft old', JSON.stringify({draft}))"));
+    browser.reload();
+    browser.wait_text(".failed", "Not sent");
+
+    click(&browser, ".failed button");
+    wait_conversation(&browser, &["yesterday"]);
+    peers.expect_once(&["yesterday"]);
 }
 
 #[test]
