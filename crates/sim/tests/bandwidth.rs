@@ -192,7 +192,7 @@ fn distant_newcomer_skips_the_messages_that_nobody_keeps() {
             for event in step.events().filter(|_| has_restarted) {
                 match event {
                     Event::Order(multicast::Event::Missed { from, to }) => {
-                        missed.push((*from, *to))
+                        missed.push((*from, *to));
                     }
                     Event::Order(multicast::Event::Delivered(it)) => delivered.push(it.position),
                     _ => {}
