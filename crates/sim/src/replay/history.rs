@@ -16,7 +16,6 @@ use roundelay_core::{
     stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
-    view::Record,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -253,7 +252,13 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         let is_save = |effect: &EffectOf<P>| matches!(effect, Effect::Save(_));
         let first = effects.iter().position(is_save)?;
 
-        let found = self.record_at_restart(who.node)?;
+        let Input::Start(saved) = self.next_input_of(who.node)? else { return None };
+        let Some(found) = saved.as_ref().map(|saved| &saved.record) else {
+            // A node that has saved a record before, and restarts without one, has lost its disk.
+            let is_first_save = self.disks.get(&who.node).is_none_or(|it| it.records.is_empty());
+            return is_first_save.then_some(first);
+        };
+
         let is_found = |effect: &EffectOf<P>| matches!(effect, Effect::Save(it) if **it == *found);
         match effects.iter().rposition(is_found) {
             Some(done) => (done + 1..effects.len()).find(|index| is_save(&effects[*index])),
@@ -262,13 +267,11 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         }
     }
 
-    /// Returns the record with which the next instance of a node starts.
-    fn record_at_restart(&self, node: NodeId) -> Option<&Record> {
+    /// Returns the earliest input of a node that has been read ahead.
+    fn next_input_of(&self, node: NodeId) -> Option<&InputOf<P>> {
         let instances = self.instances.iter().filter(|it| it.who.node == node);
         let next = instances.filter_map(|it| it.next.as_ref()).min_by_key(|next| next.time)?;
-
-        let Input::Start(Some(saved)) = &next.entry.input else { return None };
-        Some(&saved.record)
+        Some(&next.entry.input)
     }
 
     /// Takes the next input of the history, with the index of its instance.
