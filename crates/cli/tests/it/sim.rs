@@ -154,7 +154,7 @@ fn closed_stdout_is_tolerated() {
 fn gossip_report_is_written() {
     let dir = Dir::new();
     dir.write("half.toml", "nodes = 100\nkill = \"50%\"\nrumors = 3");
-    let args = "gossip --scenario half.toml --strategy tree,flood --output json";
+    let args = "gossip --scenario half.toml --strategy 'tree,flood' --output json";
     let parts = [&format!("<pre>roundelay sim {args} --html page.html</pre>"), "<svg"];
     let [one, two] = [(); 2].map(|()| json_lines(&check_page(&dir, args, &parts)));
     let strategies: Vec<&Value> = one.iter().map(|result| &result["strategy"]).collect();
