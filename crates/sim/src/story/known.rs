@@ -39,8 +39,7 @@ pub fn script_of(text: &str) -> &str {
 
 /// Returns the comment at the top of a script, which describes the story.
 pub fn comment_of(script: &str) -> String {
-    let lines = script.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let lines = lines.skip_while(|line| line.is_empty());
+    let lines = script.lines().map(str::trim).skip_while(|line| line.is_empty());
     lines.take_while(|line| line.starts_with('#')).collect::<Vec<_>>().join("\n")
 }
 

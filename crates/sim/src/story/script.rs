@@ -91,7 +91,7 @@ pub(super) struct Timed {
 }
 
 impl Timed {
-    /// Returns the time from which a fault of the network affects messages. Some messages of an interrupted
+    /// Returns the time when a fault of the network begins to affect messages. Some messages of an interrupted
     /// millisecond have already arrived, so the fault spares all of them.
     pub(super) fn onset(&self) -> Time {
         self.place.map_or(self.at, Place::end)
@@ -245,8 +245,6 @@ impl Script {
 
     /// Parses a script. An error names the line and the reason.
     pub fn parse(text: &str) -> Result<Self, String> {
-        // Some editors add a byte order mark.
-        let text = text.trim_start_matches('\u{feff}');
         if !text.trim_start().starts_with("# ") {
             return Err(NO_COMMENT.into());
         }

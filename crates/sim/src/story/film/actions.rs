@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// A place at which an action can go in, right before a visible event.
+/// A place for an action, right before a visible event.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Opening {
