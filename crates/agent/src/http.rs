@@ -31,7 +31,7 @@ use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::{
-    api::{random_id, v1},
+    api::{random_series, v1},
     chat::Draft,
     web::{INTRODUCTION_PATH, Introduction},
 };
@@ -276,7 +276,7 @@ struct SendRequest {
     id: Option<String>,
     /// Set in a repetition: the answer of [`mark`] from before the first attempt.
     since: Option<String>,
-    /// The agent for which it was typed. A tunnel can lead to another one before the page notices.
+    /// The agent that the writer has addressed. A tunnel can lead to another one before the page notices.
     node: Option<String>,
 }
 
@@ -301,7 +301,7 @@ async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendReques
         return (StatusCode::BAD_REQUEST, "`since` must be an answer of /api/mark\n")
             .into_response();
     };
-    let id = request.id.unwrap_or_else(|| format!("{:016x}", random_id()));
+    let id = request.id.unwrap_or_else(random_series);
 
     match front.outbox.deliver(Draft { id, text: request.text.into(), since }).await {
         Some(Ok(position)) => numbered(position),

@@ -38,7 +38,9 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     let Chat { plain, call: Call { client, timeout } } = args;
     let shutdown = Shutdown::on_signals(true)?;
     let patience = Patience::within(timeout);
-    let open = |start| Queues::open(client.target.to_target(), patience, start);
+    // A person can leave at any time, but a script must not hang.
+    let in_outage = if io::stdin().is_terminal() { Patience::Endless } else { patience };
+    let open = |start| Queues::open(client.target.to_target(), patience, in_outage, start);
 
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.

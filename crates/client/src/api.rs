@@ -99,6 +99,11 @@ pub fn random_id() -> u64 {
     roundelay::host::random::number()
 }
 
+/// Draws a name for a series of messages whose writer has chosen none.
+pub fn random_series() -> String {
+    format!("{:016x}", random_id())
+}
+
 impl v1::delivery::Kind {
     /// The first and the last position that this event covers.
     pub fn positions(&self) -> (u64, u64) {

@@ -23,7 +23,7 @@ use tonic::{Code, Status};
 pub const TEXT_BYTES_MAX: usize = 16 << 10;
 
 const REPLACED: &str = "the whole group was restarted meanwhile";
-const INCOMPLETE: &str = "some of the messages since then are no longer stored";
+const INCOMPLETE: &str = "the group no longer stores all messages since it was typed";
 const SAME_TEXT: &str = "the conversation already has a message with this text";
 
 /// The agent through which a chat sends.

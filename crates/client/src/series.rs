@@ -1,6 +1,6 @@
 //! Gives the messages of a client their ids, and decides whether it may repeat them (`docs/message-rules.md`).
 
-use crate::api::{Failure, random_id, v1};
+use crate::api::{Failure, random_series, v1};
 use roundelay::host::clock::wall_ms;
 use tonic::{Code, Status};
 
@@ -25,7 +25,7 @@ impl Series {
     /// Begins a series of ordered or published messages. Without a name, it gets a random one.
     pub fn new(name: Option<String>, is_ordered: bool) -> Self {
         let is_named = name.is_some();
-        let name = name.unwrap_or_else(|| format!("{:016x}", random_id()));
+        let name = name.unwrap_or_else(random_series);
         Self {
             name,
             is_named,

@@ -5,7 +5,7 @@ use crate::{commands::calls, report::MemberLine};
 use roundelay_client::{
     api::{
         obstacle::missing,
-        random_id,
+        random_series,
         v1::{OrderWait, delivery::Kind},
     },
     chat::{Draft, Undelivered},
@@ -85,15 +85,17 @@ pub(super) struct Queues {
 
 impl Queues {
     /// Connects to the agent. Reads the total order from position `start`, or only new messages.
+    ///
+    /// The updates end if an outage of the agent exhausts `in_outage`.
     pub(super) async fn open(
         target: Target,
-        patience: Patience,
+        at_start: Patience,
+        in_outage: Patience,
         start: Option<u64>,
     ) -> anyhow::Result<Self> {
-        let agent = Link::open(target.clone(), patience, |_| {}).await?.agent;
-        let endless = |agent| Link::over(agent, target.clone(), Patience::Endless, |_| {});
-        let writing = endless(agent.clone());
-        let reading = endless(agent);
+        let agent = Link::open(target.clone(), at_start, |_| {}).await?.agent;
+        let writing = Link::over(agent.clone(), target.clone(), Patience::Endless, |_| {});
+        let reading = Link::over(agent, target, in_outage, |_| {});
 
         let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
         let (incoming, updates) = mpsc::channel(UPDATES_MAX);
@@ -136,7 +138,7 @@ impl Session {
             self.is_reading.send_replace(false);
             self.update(Update::Disconnected(reason.clone())).await;
 
-            // The chat outlasts every failure of its agent.
+            // The chat treats every failure of its agent as an outage.
             Err(NoAgent(reason.into()).into())
         })
         .await
@@ -217,8 +219,8 @@ impl Session {
         while let Some(text) = texts.recv().await {
             drop(self.is_reading.subscribe().wait_for(|is_reading| *is_reading).await);
 
-            let id = format!("{:016x}", random_id());
-            let sent = Draft { id, text: text.into(), since: None }.deliver(&mut link).await;
+            let draft = Draft { id: random_series(), text: text.into(), since: None };
+            let sent = draft.deliver(&mut link).await;
 
             if let Ok(position) = sent {
                 self.last_sent.send_replace(position);

@@ -31,6 +31,7 @@ pub(super) async fn run(
     // Without a line editor: a screen reader would read out every redrawn line.
     let mut input = Input::plain();
     let mut ended = false;
+    let mut has_quit = false;
     let mut failed = false;
     let mut fail = async |reason: &str| {
         failed = true;
@@ -41,10 +42,17 @@ pub(super) async fn run(
     // The last position to wait for, and the last one that was delivered.
     let mut awaited = 0;
     let mut last = 0;
+    // The reason why the agent is away.
+    let mut outage = None;
 
-    while !ended || pending > 0 || input.has_commands() || last < awaited {
+    loop {
+        let has_input = !has_quit && (!ended || input.has_commands());
+        if !has_input && pending == 0 && last >= awaited {
+            break;
+        }
+
         tokio::select! {
-            command = input.command("/quit", pending > 0) => match command {
+            command = input.command("/quit", pending > 0), if !has_quit => match command {
                 Command::Line(line) => match Entry::of(&line) {
                     Entry::Blank => {}
                     Entry::Command("/help", "") => output.line(HELP).await,
@@ -56,7 +64,8 @@ pub(super) async fn run(
                 },
                 Command::Invalid(reason) => fail(&format!("not sent: {reason}")).await,
                 Command::Quit { at_once: true } => break,
-                Command::Quit { at_once: false } | Command::End => ended = true,
+                Command::Quit { at_once: false } => has_quit = true,
+                Command::End => ended = true,
             },
             update = queues.updates.recv() => match update {
                 Some(Update::Delivered(kind)) => {
@@ -76,21 +85,33 @@ pub(super) async fn run(
                     }
                 }
                 Some(Update::Disconnected(reason)) => {
-                    report_pending(pending, output).await;
+                    if outage.is_none() {
+                        output.stderr_line(format!("{reason}; waiting for the agent")).await;
+                    }
+                    outage = Some(reason);
+                }
+                Some(Update::State(_)) => outage = None,
+                Some(Update::Connected { .. }) => {}
+                None => {
+                    report_unsent(pending, &input, output).await;
+                    let reason = outage.unwrap_or_else(|| "lost the connection to the agent".into());
                     return Err(NoAgent(reason.into()).into());
                 }
-                Some(Update::Connected { .. } | Update::State(_)) => {}
-                None => anyhow::bail!("lost the connection to the agent"),
             },
             () = shutdown.requested() => break,
         }
     }
-    report_pending(pending, output).await;
+    if !has_quit {
+        report_unsent(pending, &input, output).await;
+    }
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-async fn report_pending(pending: usize, output: &Output) {
+async fn report_unsent(pending: usize, input: &Input, output: &Output) {
     if pending > 0 {
         output.error(not_delivered(pending)).await;
+    }
+    if input.has_commands() {
+        output.error("the later lines of the input were not sent").await;
     }
 }

@@ -103,6 +103,29 @@ fn plain_chat_sends_an_indented_path_but_no_indented_help() {
 }
 
 #[test]
+fn piped_chat_sends_nothing_after_quit() {
+    let group = Group::listed(1, "");
+    group.spawn(0, "chat").pipe("one\n/quit\ntwo\n").prints(0, "web1: one");
+
+    assert_eq!(group.ok(0, "deliveries --once --raw"), "one\n");
+}
+
+#[test]
+fn piped_chat_continues_after_a_restart_of_its_agent() {
+    let mut group = Group::listed(1, "--data-dir $NAME");
+    let mut chat = group.spawn(0, "chat");
+    chat.say("one");
+    chat.wait_text("web1: one");
+
+    group.kill(&[0]);
+    chat.wait_stderr("waiting for the agent");
+    chat.say("two\nthree");
+    group.start_listed(0, "--data-dir $NAME");
+
+    chat.pipe("").prints(0, "web1: two").prints(0, "web1: three");
+}
+
+#[test]
 fn screens_come_back_after_ctrl_z() {
     if !has_terminal() {
         return;
