@@ -134,10 +134,11 @@ function deliveredRows(group) {
 const draftBubble = (group, { node, text }) => bubble(group, { sender: node ?? group.self ?? "you", text });
 
 /**
+ * The first click of a double click removes its row, so the second one would hit the button of another message.
  * @param {string} label
- * @param {() => void} onclick
+ * @param {() => void} act
  */
-const action = (label, onclick) => h("button", { type: "button", onclick }, label);
+const action = (label, act) => h("button", { type: "button", onclick: (/** @type {MouseEvent} */ event) => event.detail > 1 || act() }, label);
 
 /**
  * A message that the agent has given back to its writer.

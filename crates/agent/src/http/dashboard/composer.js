@@ -6,7 +6,6 @@ import { publish } from "./source.js";
 
 const TEXT_BYTES_MAX = 16 << 10;
 const LINES_MAX = 1024;
-const QUEUE_FULL = "not sent: too many messages are waiting for delivery; try again in a moment";
 const HELP = "/send TEXT sends a TEXT that begins with a slash. Pasted lines become one message each.";
 
 /**
@@ -34,7 +33,7 @@ function unknownCommand(word) {
  * @param {"send" | "publish"} command
  * @param {string} label
  * @param {string} button
- * @param {(texts: string[]) => boolean} [accept] takes the texts if it has room; by default, they are published
+ * @param {(texts: string[]) => string} [accept] takes the texts, or says why it has no room; by default, they are published
  * @param {string} [legend] further sentences for /help
  * @returns {HTMLFormElement}
  */
@@ -59,7 +58,7 @@ export function composer(command, label, button, accept, legend = "") {
       input.value ||= text.trimStart().startsWith("/") ? `/send ${text}` : text;
     });
     Promise.all(published).then(() => removeEventListener("beforeunload", warn));
-    return true;
+    return "";
   }
 
   /**
@@ -67,7 +66,7 @@ export function composer(command, label, button, accept, legend = "") {
    * @param {string[]} texts
    */
   function submit(texts) {
-    const reason = refusal(texts, command) || ((accept ?? publishAll)(texts) ? "" : QUEUE_FULL);
+    const reason = refusal(texts, command) || (accept ?? publishAll)(texts);
     setText(error, reason);
     return !reason;
   }

@@ -96,7 +96,13 @@ document.querySelector(".skip").addEventListener("click", (event) => {
 
 const root = document.documentElement;
 const theme = document.getElementById("theme");
-root.dataset.theme = localStorage.getItem("theme") ?? "";
+try {
+  root.dataset.theme = localStorage.getItem("theme") ?? "";
+} catch (error) {
+  // Such a browser also refuses the locks with which windows share the feeds.
+  setText(health, "This page needs site data. Allow cookies for this address, and reload it.");
+  throw error;
+}
 theme.addEventListener("click", () => {
   const dark = getComputedStyle(root).getPropertyValue("color-scheme") === "dark"
     || (!root.dataset.theme && matchMedia("(prefers-color-scheme: dark)").matches);

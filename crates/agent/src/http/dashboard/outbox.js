@@ -19,6 +19,10 @@ import { post } from "./source.js";
 
 const PREFIX = "draft ";
 const DRAFTS_MAX = 1024;
+const QUEUE_FULL = "not sent: too many messages are waiting for delivery; try again in a moment";
+const STORAGE_FULL = "not sent: the browser has no room to store it; discard messages, or clear the site data of this address";
+/** A stored draft has this many characters beside its text. It never grows, so a full storage cannot strand it. */
+const FIELDS_CHARS = 1024;
 const RETRY_MS = 500;
 /** A draft with a position stays this long, because the feed can bring its message after the answer. */
 const LINGER_MS = 2000;
@@ -84,22 +88,21 @@ class Outbox {
   }
 
   /**
-   * Takes all of these texts, or none if there is no room.
+   * Takes all of these texts, or none. Returns the reason in the second case.
    * @param {string[]} texts
    */
   add(texts) {
     const drafts = this.drafts();
-    if (drafts.filter(isWaiting).length + texts.length > DRAFTS_MAX) return false;
+    if (drafts.filter(isWaiting).length + texts.length > DRAFTS_MAX) return QUEUE_FULL;
 
     const first = Math.max(Date.now(), (drafts.at(-1)?.number ?? 0) + 1);
     const added = texts.map((text, at) => ({ id: crypto.randomUUID(), node: this.#node, number: first + at, text }));
     try {
       for (const draft of added) this.#save(draft);
-      return true;
+      return "";
     } catch {
-      // The storage of the browser is full.
       for (const draft of added) this.discard(draft);
-      return false;
+      return STORAGE_FULL;
     }
   }
 
@@ -114,12 +117,17 @@ class Outbox {
    * @param {Draft} draft
    */
   sendAgain(draft) {
-    if (load(PREFIX + draft.id) && this.add([draft.text])) this.discard(draft);
+    if (!load(PREFIX + draft.id)) return;
+
+    // The new draft may need the room of this one.
+    this.discard(draft);
+    const refusal = this.add([draft.text]);
+    if (refusal) this.#save(draft);
   }
 
   /** @param {Draft} draft */
   #save(draft) {
-    localStorage.setItem(PREFIX + draft.id, JSON.stringify(draft));
+    localStorage.setItem(PREFIX + draft.id, JSON.stringify(draft).padEnd(JSON.stringify(draft.text).length + FIELDS_CHARS));
     this.#note(PREFIX + draft.id, draft);
   }
 

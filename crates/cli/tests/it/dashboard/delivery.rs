@@ -194,6 +194,61 @@ fn old_draft_waits_for_its_writer() {
 }
 
 #[test]
+fn double_click_discards_one_message() {
+    let Some(browser) = Browser::start() else { return };
+    let mut peers = Peers::with_chat(&browser, "");
+
+    peers.all[0].kill();
+    browser.wait_text(".stall", "No connection to p1");
+    say(&browser, "kept");
+    say(&browser, "regretted");
+    browser.wait_count(".pending button", 2);
+
+    for (row, detail) in [("last", 1), ("first", 2)] {
+        browser.run(&format!(
+            "document.querySelector('.pending:{row}-child button').dispatchEvent(new MouseEvent('click', {{ detail: {detail} }}))"
+        ));
+    }
+    assert_eq!(browser.run("return localStorage.length"), 1);
+    browser.wait_text(".pending", "kept");
+}
+
+#[test]
+fn message_is_sent_or_refused_however_full_the_storage_is() {
+    let Some(browser) = Browser::start() else { return };
+    let _peers = Peers::with_chat(&browser, "");
+    let leave_free = |room: usize| {
+        browser.run(&format!(
+            "let size = 0;
+             for (let step = 1 << 23; step > 0; step >>= 1) {{
+               try {{ localStorage.setItem('filler', 'x'.repeat(size + step)); size += step; }} catch {{}}
+             }}
+             localStorage.setItem('filler', 'x'.repeat(size - {room}))"
+        ));
+    };
+
+    leave_free(200);
+    say(&browser, "hello");
+    browser.wait_text(".composer .error", "the browser has no room");
+
+    leave_free(1100);
+    say(&browser, "");
+    wait_conversation(&browser, &["hello"]);
+}
+
+#[test]
+fn page_says_that_it_needs_site_data() {
+    let Some(browser) = Browser::start() else { return };
+    let peers = Peers::start("");
+
+    browser.prepare(
+        "Object.defineProperty(window, 'localStorage', { get() { throw new DOMException('', 'SecurityError'); } })",
+    );
+    browser.open(&peers.page(0));
+    browser.wait_text("#health", "Allow cookies for this address");
+}
+
+#[test]
 fn conversation_is_there_after_an_outage() {
     let Some(browser) = Browser::start() else { return };
     let mut peers = Peers::with_chat(&browser, WITH_DATA);
