@@ -11,7 +11,7 @@ import { panel } from "./panels.js";
 import { picture } from "./picture.js";
 import { Player } from "./player.js";
 import { sceneAt } from "./scene.js";
-import { loadCatalog, loadShow, scriptOnScreen } from "./show.js";
+import { loadCatalog, loadShow, scriptOnScreen, splitActions } from "./show.js";
 
 /** @import { Catalog, Link, Show } from "./types.d.ts" */
 
@@ -44,13 +44,15 @@ async function load(link, begin = (player) => goToLink(player, link)) {
   const show = await loadShow(link, catalog).catch((error) => (request === requests ? report(error) : null));
   if (!show || request !== requests) return false;
 
+  // An action keeps the reader's changes in the editor. Another story replaces them.
+  if (show.script !== player?.show.script) editor.value = unedited;
+
   player?.close();
   player = new Player(show, draw, onRest);
   selected = Math.min(selected, show.steps[0].film.members.length - 1);
 
   part("problem").hidden = true;
   document.title = `${show.lesson?.title ?? TITLES[show.topic]} · Roundelay`;
-  editor.value = unedited;
   drawMenu(catalog, show, open);
   drawActions(show);
   begin(player);
@@ -275,7 +277,11 @@ part("picture").addEventListener("click", (event) => event.detail === 0 && touch
 
 part("editor").addEventListener("submit", async (event) => {
   event.preventDefault();
-  await open({ script: editor.value, topic: player?.show.topic, actions: [] });
+  const link = { ...splitActions(editor.value, player?.show.link.actions ?? []), topic: player?.show.topic };
+  await open(link, (player) => {
+    editor.value = unedited;
+    goToLink(player, link);
+  });
   scrollTo(0, 0);
 });
 

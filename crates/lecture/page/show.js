@@ -70,6 +70,18 @@ export function scriptOnScreen({ script, link }, film) {
 }
 
 /**
+ * Takes the actions of the reader from the end of an edited script, so that an earlier action still replaces them.
+ * @param {string} text
+ * @param {string[]} known
+ */
+export function splitActions(text, known) {
+  const lines = text.trimEnd().split("\n");
+  const first = lines.findLastIndex((line) => !known.some((action) => line === `do ${action}`)) + 1;
+
+  return { script: lines.slice(0, first).join("\n"), actions: lines.slice(first).map((line) => line.slice("do ".length)) };
+}
+
+/**
  * @param {Record<string, unknown>} request
  * @returns {Promise<Film>}
  */

@@ -163,6 +163,22 @@ fn action_after_going_back_replaces_the_later_ones() {
 }
 
 #[test]
+fn actions_and_the_editor_keep_each_other() {
+    let Some(reader) = Reader::of_program() else { return };
+    reader.open("#lesson=ring&step=9");
+    reader.act(2, "#kill", "p3 is killed.");
+
+    reader.click("#editor button");
+    reader.link_with("script=");
+    reader.browser.run("script.value = '# My story.\\n' + script.value");
+
+    reader.slide_to(1100.0);
+    reader.act(0, "#pause", "p1 freezes");
+    assert!(!reader.text("#transcript").contains("p3 crashes"));
+    assert_eq!(reader.browser.run("return script.value.startsWith('# My story.')"), true);
+}
+
+#[test]
 fn double_click_is_one_action() {
     let Some(reader) = Reader::of_program() else { return };
 
