@@ -183,6 +183,9 @@ impl<'a> Health<'a> {
 
         let settled_ms = self.settled_ms()?;
         let missed = match self.calendar.as_ref().and_then(|it| it.next_after(settled_ms)) {
+            Some(missed_ms) if self.is_running => {
+                format!("no success for {}", self.time(missed_ms))
+            }
             Some(missed_ms) => format!("no run for {}", self.time(missed_ms)),
             None => format!("no success since {}", self.time(settled_ms)),
         };
