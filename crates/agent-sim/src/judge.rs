@@ -151,7 +151,7 @@ impl Judge {
 
     /// Whether every agent has to know of another one, because the only group has several members.
     pub(crate) fn has_several_members(&self) -> bool {
-        self.members.borrow().names.len() > 1 && !self.has(Fact::Forgotten)
+        self.member_count() > 1 && !self.has(Fact::Forgotten)
     }
 
     /// Returns the machines that have been starved at some time since this one.

@@ -86,8 +86,13 @@ impl Trial {
         for (at, probe) in machines.into_iter().zip(probes) {
             judge.count("checked: majority during a fault");
             if probe.is_running() {
-                let name = self.fleet.name(at);
-                judge.fail_unless(excuse(name), format!("no progress on {name} beside a majority"));
+                let name = self.fleet.name(at).to_owned();
+                let excuse = excuse(&name);
+                if excuse.is_none() {
+                    // The findings are for the trace.
+                    drop(self.fleet.doctor(at));
+                }
+                judge.fail_unless(excuse, format!("no progress on {name} beside a majority"));
             }
         }
     }
@@ -200,7 +205,11 @@ impl Trial {
     fn follow_advice(&mut self, at: usize, request: v1::ForceRequest) -> bool {
         let judge = Rc::clone(&self.fleet.judge);
         let lost = judge.machines(&[Fact::LostData]);
-        let are_lost = request.dead.iter().all(|name| lost.contains(name));
+        // A witness may have lost its disk in an earlier round.
+        let is_still_lost = |name: &str| {
+            judge.has_hit(name, Duration::ZERO, &[Fact::LostData]) && !judge.has_data(name)
+        };
+        let are_lost = request.dead.iter().all(|name| lost.contains(name) || is_still_lost(name));
         let excuse = judge.excuse_force(self.fleet.setup.is_durable()).filter(|_| are_lost);
         judge.fail_unless(excuse, format!("the group waits for {}", request.dead.join(", ")));
 

@@ -58,12 +58,16 @@ pub(crate) enum Excuse {
     /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
     /// A machine has failed before another one had its local value, or its message that has waited for nobody.
-    /// Or the agent that has confirmed a message has ended, too.
+    /// Or the agent that has confirmed a message has ended, too. Or all agents that still run are out of reach.
     OnlyCopyLost,
     /// An agent has stopped, and has warned that the others lack a local value or a published message.
     WarnedAtStop,
     /// A subscriber has got the repetition of a `publish`, whose first copy no running agent has.
     FirstCopyForgotten,
+    /// A subscriber has got the repetition of a `publish`, because its agent has filled its store with older messages.
+    DisplacedByCatchUp,
+    /// A subscriber whose agent has restarted hears of messages that an earlier round has lost.
+    EarlierGap,
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
     StartByWrongClock,
 }
@@ -89,6 +93,8 @@ impl Excuse {
             | Self::IdsNotSaved
             | Self::HolderForgotten
             | Self::StartByWrongClock
+            | Self::DisplacedByCatchUp
+            | Self::EarlierGap
             | Self::FirstCopyForgotten => 2,
         }
     }

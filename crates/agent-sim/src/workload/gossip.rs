@@ -220,9 +220,22 @@ impl Gossip {
         } else if ended.contains(origin) && self.judge.has(Fact::MembersEnded) {
             self.judge.count("gap of a subscriber after a restart of all members");
         } else {
-            self.judge.fail_unless(ended.contains(origin).then_some(Excuse::OnlyCopyLost), notice);
+            self.judge.fail_unless(self.excuse_gap(machine, origin), notice);
         }
         origin.into()
+    }
+
+    fn excuse_gap(&self, machine: &str, origin: &str) -> Option<Excuse> {
+        let ends = [Fact::Stopped, Fact::Crashed];
+        let ended = self.judge.machines(&ends);
+        let is_out_of_reach = !self.judge.has_connected_agent(self.judge.round_began());
+
+        if ended.contains(origin) || (ended.contains(machine) && is_out_of_reach) {
+            Some(Excuse::OnlyCopyLost)
+        } else {
+            let has_ended_earlier = self.judge.has_hit(origin, Duration::ZERO, &ends);
+            (has_ended_earlier && ended.contains(machine)).then_some(Excuse::EarlierGap)
+        }
     }
 
     /// Whether this round has had no fault but one orderly stop per agent, and each restart is recent.
@@ -280,6 +293,7 @@ impl Gossip {
     fn on_copy(&self, machine: &str, index: usize, copy: SystemTime, earlier: Option<SystemTime>) {
         self.note_read(index, machine);
         let may_be_displaced = self.may_be_displaced(index);
+        let has_fetched_older = self.has_fetched_older(index, machine);
         let copies = &mut self.writes.borrow_mut()[index].copies;
         copies.entry(copy).or_default().insert(machine.into(), trace::now());
 
@@ -293,7 +307,10 @@ impl Gossip {
         let is_forgotten =
             copies[&earlier].iter().all(|(machine, time)| self.has_since(*time, machine, &ends));
 
-        let excuse = (copy != earlier && is_forgotten).then_some(Excuse::FirstCopyForgotten);
+        let excuse = is_forgotten
+            .then_some(Excuse::FirstCopyForgotten)
+            .or(has_fetched_older.then_some(Excuse::DisplacedByCatchUp))
+            .filter(|_| copy != earlier);
         self.judge.fail_unless(excuse, format!("a subscriber gets {} twice", self.topic(index)));
     }
 
@@ -346,6 +363,15 @@ impl Gossip {
     fn may_be_displaced(&self, index: usize) -> bool {
         let is_old = index + TINY_STORE_MIN < self.writes.borrow().len();
         self.kind == Kind::Message && self.setup.displaces_published() && is_old
+    }
+
+    /// Whether the publisher of a message has a tiny store, and has caught up since. It drops messages in the order of their arrival.
+    fn has_fetched_older(&self, index: usize, machine: &str) -> bool {
+        let write = &self.writes.borrow()[index];
+        let has_returned = self.judge.has_since(write.began, Fact::Healed)
+            || self.judge.has_hit(machine, write.began, &[Fact::Started]);
+
+        self.setup.displaces_published() && write.origin == machine && has_returned
     }
 
     fn is_unseen(&self, index: usize, user: &User) -> bool {
@@ -472,7 +498,8 @@ impl Gossip {
         let write = &self.writes.borrow()[index];
         let start = self.subscription(user)?.borrow().start;
 
-        let is_stored = write.readers.get(&user.machine).is_some_and(|read| *read > audit);
+        let is_stored = write.readers.get(&user.machine).is_some_and(|read| *read > audit)
+            || self.may_be_displaced(index);
         let is_early = (start..start + audit.saturating_sub(start) / 5).contains(&write.began);
         let is_excused =
             self.kind == Kind::Message && self.setup.has_wrong_clocks && is_stored && is_early;

@@ -63,6 +63,22 @@ fn missed_message_of_a_running_agent_fails() {
 }
 
 #[test]
+fn gap_of_an_earlier_round_needs_a_restart_of_the_own_agent() {
+    let gossip = published();
+    let notice = "1 message is missing: published by n0 on this topic";
+    gossip.judge.record("n0", Fact::Crashed);
+    gossip.judge.record("n0", Fact::Started);
+    trace::advance(secs(1));
+    gossip.judge.begin_round();
+    gossip.judge.record("n1", Fact::Crashed);
+
+    gossip.check_missed("n1", notice);
+    gossip.judge.expect_excuses(&[Excuse::EarlierGap]);
+    gossip.check_missed("n2", notice);
+    gossip.judge.expect_violation(notice);
+}
+
+#[test]
 fn unknown_gap_after_a_single_restart_fails() {
     let gossip = published();
     gossip.judge.record("n1", Fact::Crashed);
