@@ -291,7 +291,6 @@ SHORT = {
 }
 
 MESSAGES = {
-    "publish": COMPARISON["publish"],
     "publish-python": _publish_from("Python"),
     "publish-rust": _publish_from("Rust"),
     "publish-single": Benchmark(
@@ -301,7 +300,6 @@ MESSAGES = {
     "publish-single-rust": Benchmark(
         workloads.publish_each_in_rust, [Row("ms", "`publish` in Rust", "ms")], {"NATS": nats.publish_each}
     ),
-    "send-durable": COMPARISON["send-durable"],
     "replay-100mib": _replay("100 MiB", 1_000_000),
     "replay-1gib": _replay("1 GiB", 10_000_000),
     "history-100mib": _history("100 MiB", 1_000_000),
