@@ -94,9 +94,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
 /// Whether a group with a size has an automatic member with less storage than it needs, or with two more members in its
 /// zone than the candidate.
 fn improves(plan: &Plan, candidate: &Voter) -> bool {
+    // If the candidate raises the storage of the group, a member with less has to go, whatever its zone (R7).
+    let mut larger = plan.clone();
+    larger.voters.push(candidate.clone());
+    let falls_behind =
+        |it: &Voter| places::suit(plan, it.instance) && !places::suit(&larger, it.instance);
+    let zones_decide = !plan.voters.iter().any(falls_behind);
+
     let in_zone_of = |voter: &Voter| plan.voters.iter().filter(|it| it.zone == voter.zone).count();
     let is_worse = |member: &Voter| {
-        !places::suit(plan, member.instance) || in_zone_of(member) >= in_zone_of(candidate) + 2
+        let is_crowded = in_zone_of(member) >= in_zone_of(candidate) + 2;
+        !places::suit(plan, member.instance) || (zones_decide && is_crowded)
     };
 
     let mut automatic = plan.voters.iter().filter(|it| roles::storage_of(it.instance).is_some());
@@ -126,5 +134,16 @@ mod tests {
         assert!(is_improved(voter("b", DataDir), "c"));
         assert!(is_improved(voter("b", Memory), "b"));
         assert!(!is_improved(voter("b", DataDir), "b"));
+    }
+
+    #[test]
+    fn candidate_that_raises_the_storage_improves_no_zone() {
+        let instance = roles::fixed(InstanceId(1), DataDir);
+        let fixed = Voter::new(Name::new("p").unwrap(), instance, Name::new("a").ok());
+        let plan =
+            Plan::new(1, 1, 1, Some(3), vec![fixed, voter("a", DataDir), voter("c", Memory)]);
+
+        assert!(improves(&plan, &voter("b", Memory)));
+        assert!(!improves(&plan, &voter("b", DataDir)));
     }
 }
