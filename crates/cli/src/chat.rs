@@ -38,8 +38,9 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     let Chat { plain, call: Call { client, timeout } } = args;
     let shutdown = Shutdown::on_signals(true)?;
     let patience = Patience::within(timeout);
-    // A person can leave at any time, but a script must not hang.
-    let in_outage = if io::stdin().is_terminal() { Patience::Endless } else { patience };
+    // A person can leave at any time, and a time limit ends the whole chat. Any other script must not hang.
+    let can_end = io::stdin().is_terminal() || timeout.is_some();
+    let in_outage = if can_end { Patience::Endless } else { Patience::Brief };
     let open = |start| Queues::open(client.target.to_target(), patience, in_outage, start);
 
     if !plain && Screen::is_wanted(client.output.format) {

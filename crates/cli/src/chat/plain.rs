@@ -104,6 +104,9 @@ pub(super) async fn run(
     if !has_quit {
         report_unsent(pending, &input, output).await;
     }
+    if let Some(reason) = outage.filter(|_| pending > 0) {
+        return Err(NoAgent(reason.into()).into());
+    }
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 

@@ -126,6 +126,21 @@ fn piped_chat_continues_after_a_restart_of_its_agent() {
 }
 
 #[test]
+fn piped_chat_fails_if_it_ends_with_a_line_for_an_absent_agent() {
+    let mut group = Group::listed(1, "");
+    let mut chat = group.spawn(0, "chat");
+    chat.say("one");
+    chat.wait_text("web1: one");
+
+    group.kill(&[0]);
+    chat.wait_stderr("waiting for the agent");
+    chat.say("two");
+    chat.say_until_exit("/quit");
+
+    chat.finish().reports(3, "1 of your messages were not delivered");
+}
+
+#[test]
 fn screens_come_back_after_ctrl_z() {
     if !has_terminal() {
         return;
