@@ -11,7 +11,7 @@ import { panel } from "./panels.js";
 import { picture } from "./picture.js";
 import { Player } from "./player.js";
 import { sceneAt } from "./scene.js";
-import { loadCatalog, loadShow, scriptOnScreen, splitActions } from "./show.js";
+import { joinActions, loadCatalog, loadShow, scriptOnScreen, splitActions } from "./show.js";
 
 /** @import { Catalog, Link, Show } from "./types.d.ts" */
 
@@ -45,7 +45,11 @@ async function load(link, begin = (player) => goToLink(player, link)) {
   if (!show || request !== requests) return false;
 
   // An action keeps the reader's changes in the editor. Another story replaces them.
-  if (show.script !== player?.show.script) editor.value = unedited;
+  if (show.script !== player?.show.script) {
+    editor.value = unedited;
+  } else if (editor.value !== unedited) {
+    editor.value = joinActions(splitActions(editor.value, player.show.link.actions).script, link.actions);
+  }
 
   player?.close();
   player = new Player(show, draw, onRest);

@@ -66,7 +66,15 @@ export function scriptOnScreen({ script, link }, film) {
   const lines = script.split("-----")[0].trimEnd().split("\n").filter((line) => !/^\s*(without|break)\s/.test(line));
 
   if (film.without) lines.push(`without ${film.without.name}`);
-  return [...lines, ...link.actions.map((action) => `do ${action}`)].join("\n");
+  return joinActions(lines.join("\n"), link.actions);
+}
+
+/**
+ * @param {string} script
+ * @param {string[]} actions
+ */
+export function joinActions(script, actions) {
+  return [script, ...actions.map((action) => `do ${action}`)].join("\n");
 }
 
 /**

@@ -175,7 +175,11 @@ fn actions_and_the_editor_keep_each_other() {
     reader.slide_to(1100.0);
     reader.act(0, "#pause", "p1 freezes");
     assert!(!reader.text("#transcript").contains("p3 crashes"));
-    assert_eq!(reader.browser.run("return script.value.startsWith('# My story.')"), true);
+
+    let script = reader.browser.run("return script.value");
+    let script = script.as_str().unwrap();
+    assert!(script.starts_with("# My story.") && script.ends_with("p1 pauses 5s"), "{script}");
+    assert!(!script.contains("p3 crashes"), "{script}");
 }
 
 #[test]
