@@ -213,6 +213,33 @@ impl Judge {
         unrepaired.any(|it| it.fact == Fact::Impaired(Impairment::CutOff) && it.time < start.time)
     }
 
+    /// Whether a member has crashed in the first second after all members had ended. Without logs, the others then wait for
+    /// its position (V4, V5).
+    pub(crate) fn has_crash_just_after_restart(&self) -> bool {
+        let entries = self.round();
+        let Some(end) = entries.iter().rposition(|it| it.fact == Fact::MembersEnded) else {
+            return false;
+        };
+
+        let mut since_view = entries[end..].iter().skip_while(|it| it.fact != Fact::NewView);
+        since_view.next().is_some_and(|view| {
+            since_view.any(|it| {
+                it.fact == Fact::Crashed && it.is_member && it.time <= view.time + secs(1)
+            })
+        })
+    }
+
+    /// Whether a machine was out of reach in this round, and none of the `present` ones had started before that.
+    pub(crate) fn has_outlived_contacts(&self, machine: &str, present: &[&str]) -> bool {
+        let outages = [Impairment::Frozen, Impairment::CutOff].map(Fact::Impaired);
+        let is_outage = |it: &Entry| it.machine == machine && outages.contains(&it.fact);
+        let Some(outage) = self.round().into_iter().find(is_outage) else { return false };
+
+        let is_contact =
+            |it: &Entry| it.fact == Fact::Started && it.time < outage.time && it.machine != machine;
+        !self.entries.borrow().iter().any(|it| is_contact(it) && present.contains(&&*it.machine))
+    }
+
     /// Whether exactly two of three members with data directories have to work now.
     pub(crate) fn has_only_two_of_three(&self) -> bool {
         self.members().has_only_two_of_three()

@@ -87,7 +87,8 @@ impl Trial {
             judge.count("checked: majority during a fault");
             if probe.is_running() {
                 let name = self.fleet.name(at).to_owned();
-                let excuse = excuse(&name);
+                let awaits_position = !is_durable && judge.has_crash_just_after_restart();
+                let excuse = excuse(&name).or(awaits_position.then_some(Excuse::OnlyCopyAbsent));
                 if excuse.is_none() {
                     // The findings are for the trace.
                     drop(self.fleet.doctor(at));
@@ -169,8 +170,18 @@ impl Trial {
                 waiting.push(self.fleet.name(at).to_owned());
             }
         }
-        judge.fail_unless(self.excuse_no_group(), format!("no progress on {}", waiting.join(", ")));
+        let excuse = self.excuse_no_group().or(self.excuse_no_contact(&waiting));
+        judge.fail_unless(excuse, format!("no progress on {}", waiting.join(", ")));
         false
+    }
+
+    fn excuse_no_contact(&self, waiting: &[String]) -> Option<Excuse> {
+        let Fleet { judge, setup, .. } = &self.fleet;
+        let present: Vec<_> = self.fleet.present().iter().map(|at| self.fleet.name(*at)).collect();
+
+        let is_stranded = |it: &String| judge.has_outlived_contacts(it, &present);
+        let is_excused = setup.list == List::Addresses && waiting.iter().all(is_stranded);
+        is_excused.then_some(Excuse::ContactsReplaced)
     }
 
     /// Agents that have lost all data create a new group, unless they only join each other, or one has heard of the old group.

@@ -21,6 +21,8 @@ pub(crate) enum Excuse {
     OnlyCopyAbsent,
     /// A machine was added during a partition, and has not found the majority.
     AddedDuringPartition,
+    /// An observer has a fixed list of addresses, and all machines that it knew were replaced while it was out of reach.
+    ContactsReplaced,
     /// A stop has ended with an error, because a silent observer has not released its ordinary lock.
     SilentObserver,
     /// A stop has ended with an error, because a client has ignored the request to release its lock.
@@ -38,6 +40,8 @@ pub(crate) enum Excuse {
     NotYetAHold,
     /// A holder on a starved observer has lost its lock while the majority was starved, too.
     ObserverAmongStalls,
+    /// A holder has lost its lock, because its starved agent has stopped beside another starved member.
+    StopAmongStalls,
     /// A holder has lost its lock, because two other machines have failed within its time to live.
     SecondFailure,
     /// A holder has lost its lock, because a member with a bad network has failed again and again within its time to live.
@@ -84,6 +88,8 @@ impl Excuse {
             Self::SecondFailure | Self::OnlyCopyAbsent | Self::WarnedAtStop => 3,
             Self::ViewHadShrunk
             | Self::AddedDuringPartition
+            | Self::ContactsReplaced
+            | Self::StopAmongStalls
             | Self::SilentObserver
             | Self::StubbornHolder
             | Self::ObserverAmongStalls

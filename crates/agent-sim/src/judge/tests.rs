@@ -14,6 +14,35 @@ fn one_lost_disk_of_three_excuses_nothing() {
 }
 
 #[test]
+fn only_an_early_crash_after_a_restart_of_all_explains_a_wait() {
+    let machines = ["n0", "n1", "n2"];
+    for (seconds, expected) in [(0, true), (2, false)] {
+        let judge = Judge::of_three();
+        for fact in [Fact::Stopped, Fact::Started] {
+            for machine in machines {
+                judge.record(machine, fact);
+            }
+        }
+        judge.view(2, &machines);
+
+        trace::advance(secs(seconds));
+        judge.record("n1", Fact::Crashed);
+        assert_eq!(judge.has_crash_just_after_restart(), expected);
+    }
+}
+
+#[test]
+fn frozen_machine_has_a_contact_while_an_older_one_remains() {
+    let judge = Judge::of_three();
+    assert!(!judge.has_outlived_contacts("n0", &["n0", "n3"]));
+
+    judge.record("n0", Fact::Impaired(Impairment::Frozen));
+    judge.record("n3", Fact::Started);
+    assert!(judge.has_outlived_contacts("n0", &["n0", "n3"]));
+    assert!(!judge.has_outlived_contacts("n0", &["n0", "n2", "n3"]));
+}
+
+#[test]
 fn two_lost_disks_of_three_need_force() {
     let judge = Judge::of_three();
     judge.lose_disk("n0");

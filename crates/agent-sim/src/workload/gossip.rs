@@ -233,8 +233,13 @@ impl Gossip {
         if ended.contains(origin) || (ended.contains(machine) && is_out_of_reach) {
             Some(Excuse::OnlyCopyLost)
         } else {
-            let has_ended_earlier = self.judge.has_hit(origin, Duration::ZERO, &ends);
-            (has_ended_earlier && ended.contains(machine)).then_some(Excuse::EarlierGap)
+            let may_be_lost = |write: &Write| {
+                write.origin == origin
+                    && (write.is_missed || write.answer == Answer::Unknown)
+                    && self.has_since(write.began, origin, &ends)
+            };
+            let has_earlier_loss = self.writes.borrow().iter().any(may_be_lost);
+            (has_earlier_loss && ended.contains(machine)).then_some(Excuse::EarlierGap)
         }
     }
 

@@ -34,6 +34,7 @@ pub(super) fn excuse(judge: &Judge, holder: &Holder, setup: Setup) -> Option<Exc
         (began_in_stall(judge, holder), Excuse::NotYetAHold),
         (stopped_beside_stalls(judge, holder), Excuse::NotYetAHold),
         (observes_among_stalls(judge, machine, last_renewal), Excuse::ObserverAmongStalls),
+        (stops_among_stalls(judge, machine, last_renewal), Excuse::StopAmongStalls),
         (began_on_bad_disk(judge, holder), Excuse::HolderOnBadDisk),
         (began_on_slow_member(judge, holder), Excuse::HolderOnBadDisk),
         (cannot_observe, Excuse::CannotObserve),
@@ -142,6 +143,15 @@ fn observes_among_stalls(judge: &Judge, machine: &str, since: Duration) -> bool 
     !judge.is_member(machine)
         && starved.iter().any(|it| it == machine)
         && 2 * starved_members > judge.member_count()
+}
+
+/// Whether a starved agent has stopped while its renewals also waited for another starved member. These outages add up.
+fn stops_among_stalls(judge: &Judge, machine: &str, since: Duration) -> bool {
+    let starved = judge.starved_since(since);
+
+    judge.has_hit(machine, since, &[Fact::HandedOver])
+        && starved.contains(machine)
+        && starved.iter().any(|it| it != machine && judge.was_member_since(it, since))
 }
 
 fn began_on_bad_disk(judge: &Judge, holder: &Holder) -> bool {

@@ -264,6 +264,27 @@ fn starved_observer_needs_a_starved_majority_for_an_excuse() {
 }
 
 #[test]
+fn stop_of_a_starved_agent_needs_another_starved_member_for_an_excuse() {
+    let loss_at_stop = |starved: &[&str]| {
+        let locks = locks();
+        let holder = locks.on_grant("n0", WRITER, 1, None);
+        trace::advance(secs(20));
+
+        for machine in starved {
+            locks.judge.record(machine, Fact::Impaired(Impairment::Starved));
+        }
+        trace::advance(secs(20));
+        locks.judge.record("n0", Fact::HandedOver);
+        locks.on_loss(&holder, "lost");
+        locks.judge
+    };
+
+    loss_at_stop(&["n0", "n1"]).expect_excuses(&[Excuse::StopAmongStalls]);
+    loss_at_stop(&["n0"]).expect_violation("lost");
+    loss_at_stop(&["n1"]).expect_violation("lost");
+}
+
+#[test]
 fn removal_excuses_a_holder_only_without_a_key() {
     let removal = [("n0", Fact::Removed)];
     loss_after(&[], &removal, false).expect_excuses(&[Excuse::CannotObserve]);
