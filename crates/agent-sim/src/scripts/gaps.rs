@@ -171,6 +171,40 @@ fn crashes_of_one_agent_at_a_time_are_no_gap() {
 }
 
 #[test]
+fn message_of_a_stop_is_gone_only_when_its_publisher_has_ended() {
+    for (is_killed, expected) in [(false, "late"), (true, "(gap)")] {
+        on_fleet(observed(), |fleet| {
+            assert_eq!(read(fleet, 2), "");
+
+            // The publisher reaches only n1, which gets the message in its last moment in the group.
+            for member in [0, 2] {
+                fleet.cut_link(OBSERVER, member);
+            }
+            fleet.wait(secs(20));
+            fleet.terminate(1);
+            assert!(fleet.await_step(1, 3));
+            for member in [0, 2] {
+                fleet.cut_link(1, member);
+            }
+            fleet.call(OBSERVER, async |client| client.publish("news", "late").await.unwrap());
+            assert!(fleet.run_until(secs(30), |fleet| !fleet.is_any_stopping()));
+
+            fleet.heal();
+            fleet.isolate(OBSERVER);
+            fleet.start_all(&[1]);
+            assert_eq!(read(fleet, 2), "");
+
+            if is_killed {
+                fleet.kill(OBSERVER);
+            }
+            fleet.heal();
+            fleet.wait(secs(20));
+            assert_eq!(read(fleet, 2), expected);
+        });
+    }
+}
+
+#[test]
 fn agents_without_a_key_vouch_for_those_that_they_have_met() {
     on_fleet(Setup { has_key: false, ..Setup::of(3) }, |fleet| {
         assert_eq!(read(fleet, 0), "");

@@ -10,7 +10,8 @@ use super::{
     },
 };
 use rangemap::RangeSet;
-use std::cmp::Reverse;
+use roundelay::InstanceId;
+use std::{cmp::Reverse, collections::BTreeSet, mem::take};
 
 /// A stop lists at most this many other agents.
 const OTHERS_MAX: usize = 256;
@@ -57,6 +58,7 @@ impl Stored {
         let mut publishers = self.publishers(&history, up_to_last);
         let earlier = self.continuity.stop_of(own_name).into_iter();
         publishers.extend(earlier.flat_map(|stop| stop.publishers.clone()));
+        publishers.extend(self.expected.iter().cloned());
 
         // A summary that omits something must not vouch. Dropping half of the publishers lets the next ones do so again.
         let mut is_complete = self.has_ended;
@@ -71,6 +73,24 @@ impl Stored {
         let covered = if is_complete { self.continuity.covered() } else { Vec::new() };
         let first_rerun = self.continuity.first_rerun().filter(|_| is_complete);
         Stop { covered, publishers, others, first_rerun }
+    }
+
+    /// Enters the messages of the last stops, except those that a `running` publisher can still bring.
+    ///
+    /// Suppose that only B has got a message of A, and restarts. C hears of it from B, a moment before it arrives from A.
+    /// If C took it for gone, its subscribers would report a gap and skip the message.
+    pub(super) fn recall_expected(&mut self, running: &BTreeSet<InstanceId>) {
+        let can_arrive = |publisher: &Publisher| {
+            let instance = publisher.instance.id();
+            let has_all = self.streams.get(&instance).is_some_and(|stream| {
+                without(&from_bounds(&publisher.bounds), &stream.known).is_empty()
+            });
+            running.contains(&instance) && !has_all
+        };
+
+        let (expected, others) = take(&mut self.expected).into_iter().partition(can_arrive);
+        self.expected = expected;
+        self.recall(others);
     }
 
     /// Notes that these messages are gone, unless the log has them. Also learns the topics of those that it has missed.
@@ -110,7 +130,6 @@ impl Stored {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay::InstanceId;
 
     #[test]
     fn summary_that_omits_a_publisher_vouches_for_nothing() {

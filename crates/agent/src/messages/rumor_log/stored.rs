@@ -6,6 +6,7 @@ use super::{
     entry::{AGE_MAX, Entry, Now, Origin, StoredBlock, ms_before, time_of},
     history::{History, Interest, SequenceSets, Since, Undated},
     run::Run,
+    summary::Publisher,
 };
 use bytes::Bytes;
 use rangemap::RangeSet;
@@ -49,6 +50,8 @@ pub(crate) struct Stored {
     pub(crate) losses: u64,
     pub(super) history: History,
     pub(crate) continuity: Continuity,
+    /// The messages from the stops of agents that the log lacks, but that their running publishers can still bring.
+    pub(super) expected: Vec<Publisher>,
     /// The start of the agent on the boot clock.
     pub(super) started_ms: u64,
     copies: Copies,

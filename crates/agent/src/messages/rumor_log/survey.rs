@@ -80,6 +80,8 @@ impl RumorLog {
                 pause = PATIENCE.min(pause * 2);
             }
 
+            self.check_expected().await;
+
             // The readiness changes about once per second, which is too slow for subscribers that wait.
             let survey = self.stored.borrow().continuity.survey;
             if survey.is_over {
@@ -139,10 +141,11 @@ impl RumorLog {
         let observes = self.node.observes();
         let mut is_done = false;
 
+        let running = self.running().await;
         drop(self.open().await);
         self.update(|stored| {
-            let publishers = stored.continuity.take_publishers();
-            stored.recall(publishers);
+            stored.expected.extend(stored.continuity.take_publishers());
+            stored.recall_expected(&running);
 
             let continuity = &mut stored.continuity;
             continuity.conclude(has_all_members);
@@ -156,6 +159,21 @@ impl RumorLog {
             }
         });
         is_done
+    }
+
+    /// Gives up the expected messages whose publishers have ended, and forgets those that have arrived.
+    async fn check_expected(&self) {
+        if self.stored.borrow().expected.is_empty() {
+            return;
+        }
+
+        let running = self.running().await;
+        drop(self.open().await);
+        self.update(|stored| stored.recall_expected(&running));
+    }
+
+    async fn running(&self) -> BTreeSet<InstanceId> {
+        self.node.members().await.into_iter().map(|member| member.life).collect()
     }
 
     async fn peers(&self) -> Peers {
