@@ -88,7 +88,8 @@ fn has_lost_member(judge: &Judge, holder: &Holder) -> bool {
         [Fact::Crashed, Fact::Removed, Fact::AskedToStop, Fact::Impaired(Impairment::FullDisk)];
 
     // One end of a broken link has to go, and can learn that before any member prints the view.
-    let broken_links = [Impairment::CutOff, Impairment::FarEnd].map(Fact::Impaired);
+    let broken_links =
+        [Impairment::CutOff, Impairment::FarEnd, Impairment::Fading].map(Fact::Impaired);
     let before_grant = granted.saturating_sub(AFTER_FAILURE);
     let breaks_link =
         |it: &Silence| it.peer == *machine && judge.was_member_since(&it.lossy, it.began);
