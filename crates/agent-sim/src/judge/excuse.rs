@@ -57,7 +57,7 @@ pub(crate) enum Excuse {
     AnnouncedLoss,
     /// Without a key, restarted members cannot ask each other for the ids of earlier messages.
     IdsNeedKey,
-    /// One of the last members was killed during its stop, before it had saved those ids.
+    /// One of the last members was killed during its stop, before it had saved those ids. Or its disk was full.
     IdsNotSaved,
     /// Messages were only in memory, and all members or connected agents have ended, or the group has announced a loss.
     MessagesNotOnDisk,
@@ -70,7 +70,7 @@ pub(crate) enum Excuse {
     FirstCopyForgotten,
     /// A subscriber has got the repetition of a `publish`, because its agent has filled its store with older messages.
     DisplacedByCatchUp,
-    /// A subscriber whose agent has restarted hears of messages that an earlier round has lost.
+    /// A subscriber hears of messages that an earlier round has lost, after a restart of its agent or a promotion of their publisher.
     EarlierGap,
     /// A subscriber has taken one of its first messages for an earlier one, because the clocks run at different rates.
     StartByWrongClock,

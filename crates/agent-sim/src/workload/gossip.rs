@@ -239,7 +239,10 @@ impl Gossip {
                     && self.has_since(write.began, origin, &ends)
             };
             let has_earlier_loss = self.writes.borrow().iter().any(may_be_lost);
-            (has_earlier_loss && ended.contains(machine)).then_some(Excuse::EarlierGap)
+            // Members ask an observer for its last stop only when it is promoted.
+            let may_be_promoted = self.judge.has(Fact::NewView) && self.judge.is_member(origin);
+            let may_learn = ended.contains(machine) || may_be_promoted;
+            (has_earlier_loss && may_learn).then_some(Excuse::EarlierGap)
         }
     }
 
