@@ -7,7 +7,7 @@ use crate::{
 };
 use roundelay_client::{ErrorKind, LockBuilder, api::v1};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Starts a holder that needs some time to stop after the loss of its lock. It returns when its work has ended.
 fn start_service(
@@ -40,6 +40,23 @@ fn holder_stops_in_time_if_its_agent_stays_away() {
             assert!(fleet.join(service) <= fleet.join(standby));
         });
     }
+}
+
+#[test]
+fn holder_does_not_start_on_the_last_of_a_lease() {
+    on_fleet(Setup::of(3), |fleet| {
+        fleet.lock(0, "work");
+
+        // The heartbeats still arrive in time, but each answer is so old that little of the lease is left.
+        fleet.move_away(0, millis(3300));
+        fleet.wait(millis(10_300));
+        fleet.move_away(0, Duration::ZERO);
+
+        fleet.call(0, async |client| {
+            let guard = client.lock("work").await.unwrap();
+            assert!(timeout(secs(10), guard.lost()).await.is_err());
+        });
+    });
 }
 
 #[test]

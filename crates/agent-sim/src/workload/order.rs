@@ -333,7 +333,9 @@ impl Order {
 
         for entry in self.judge.since(time) {
             match entry.fact {
-                Fact::HandedOver if entry.is_member && full.contains(&entry.machine) => return true,
+                Fact::HandedOver if entry.is_member && full.contains(&entry.machine) => {
+                    return true;
+                }
                 Fact::HandedOver => _ = ending.insert(entry.machine),
                 Fact::Started => _ = ending.remove(&entry.machine),
                 Fact::Crashed if entry.is_member && ending.contains(&entry.machine) => return true,
