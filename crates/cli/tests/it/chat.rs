@@ -10,6 +10,16 @@ fn open(group: &Group, command: &str) -> Terminal {
     Terminal::open(&group.dir, &format!("{command} --agent {}", group.address(0)))
 }
 
+/// Waits for a message with this position and these ticks. Its Lamport time is open, because that of a late member jumps.
+#[track_caller]
+fn wait_row(terminal: &mut Terminal, place: &str, message: &str) {
+    let is_wanted = |row: &str| {
+        let Some((before, _)) = row.split_once(message) else { return false };
+        before.trim_end().trim_end_matches(|c: char| c.is_ascii_digit()).trim() == place
+    };
+    terminal.wait(message, |screen| shown(screen).lines().any(is_wanted));
+}
+
 #[test]
 fn two_machines_chat() {
     if !has_terminal() {
@@ -24,14 +34,14 @@ fn two_machines_chat() {
     terminal.wait_text("web2 │ number 40\n── you joined here ─");
     terminal.wait_text("web1 · 2 online");
     terminal.press("hello\r");
-    terminal.wait_text(" 41 ✓✓   41 web1 │ hello");
+    wait_row(&mut terminal, "41 ✓✓", "web1 │ hello");
     assert_eq!(group.ok(1, "send \u{1b}[2J\u{1b}]0;x\u{7}\u{202e}gotcha"), "42\n");
-    terminal.wait_text(" 42      42 web2 │ \\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{202e}gotcha");
-    assert!(terminal.parser.screen().contents().contains(" 41 ✓✓   41 web1 │ hello"));
+    wait_row(&mut terminal, "42", "web2 │ \\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{202e}gotcha");
+    wait_row(&mut terminal, "41 ✓✓", "web1 │ hello");
 
     // PageUp to the first message, and back to the end.
     terminal.press("\u{1b}[5~\u{1b}[5~\u{1b}[5~");
-    terminal.wait_text("  1       1 web2 │ number 1 ");
+    wait_row(&mut terminal, "1", "web2 │ number 1 ");
     terminal.press("\u{1b}[6~");
     terminal.wait("what follows", |screen| !shown(screen).contains("│ number 1 "));
     terminal.press("/search number 7\r");
@@ -48,7 +58,7 @@ fn two_machines_chat() {
     terminal.press("\u{1b}[200~a\rb\u{1b}[201~");
     terminal.wait_text("send 2 lines as 2 messages (a…)? y or n");
     terminal.press("y");
-    terminal.wait_text(" 44 ✓✓   44 web1 │ b");
+    wait_row(&mut terminal, "44 ✓✓", "web1 │ b");
     terminal.press("\u{3}");
     terminal.expect_restored();
 }
@@ -61,7 +71,7 @@ fn chat_survives_agent_restart() {
     let mut group = Group::listed(1, "");
     let mut terminal = open(&group, "chat");
     terminal.press("one\r");
-    terminal.wait_text("  1 ✓✓    1 web1 │ one");
+    wait_row(&mut terminal, "1 ✓✓", "web1 │ one");
     group.kill(&[0]);
     terminal.wait_text("reconnecting: no agent at");
     terminal.press("two\r");
@@ -69,7 +79,8 @@ fn chat_survives_agent_restart() {
     // Without a data directory, the restarted agent creates another group whose positions start at
     // 1.
     group.start_listed(0, "");
-    terminal.wait_text("numbering starts again\n  1 ✓✓    1 web1 │ two");
+    terminal.wait_text("numbering starts again\n  1 ✓✓");
+    wait_row(&mut terminal, "1 ✓✓", "web1 │ two");
     terminal.press("/quit\r");
     terminal.expect_restored();
 
@@ -184,7 +195,7 @@ fn chat_without_colors_keeps_other_styles() {
     let mut terminal = Terminal::open_with(&group.dir, "NO_COLOR=1", &command);
     terminal.press("needle\r");
     terminal.wait_text("── you joined here ─");
-    terminal.wait_text("  1 ✓✓    1 web1 │ needle");
+    wait_row(&mut terminal, "1 ✓✓", "web1 │ needle");
 
     terminal.press("/search needle\r");
     terminal.wait("a highlighted message with a bold name", |screen| {
