@@ -24,7 +24,7 @@ READY = r'listens on|"event":"ready"'
 #: These wait for input, or compute for long. They must not fail in their first moments.
 LONG = (
     r"--watch|tail -f|deliveries(?! --once)|cron(?! --check) |"
-    r"roundelay (subscribe|demo|bench|sim (sweep|gossip|fleet|play|run))"
+    r"roundelay (subscribe|demo|bench|sim (sweep|gossip|fleet|play|run(?!.*--without)))"
 )
 MOMENT = 0.3
 #: These need a group in another state. A healthy one must refuse them, for this reason.
@@ -121,8 +121,8 @@ def check_end(example: str, terminal: Terminal) -> None:
         assert reason in done.stdout + done.stderr, printed
         assert "Usage:" not in done.stderr, printed
     else:
-        # A story without one of its rules ends with the violation that it is meant to show.
-        shows_violation = "story" in example and "--without" in example
+        # A story or a run without one of its rules ends with the violation that it is meant to show.
+        shows_violation = "roundelay sim" in example and "--without" in example
         assert done.returncode in (0, int(shows_violation)), printed
 
 
