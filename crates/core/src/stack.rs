@@ -162,7 +162,7 @@ impl Stack {
 
     /// Returns whether a client should take its hold before it starts, because a guard would be at risk. If this member
     /// misses another one, a take waits for the next view, which may leave this member out. If this node has just stalled,
-    /// the next stall may outlast the guard.
+    /// the next stall may outlast the guard. If little of the lease is left, the client could be stopped just after its start.
     pub fn advises_hold(&self, now: Time) -> bool {
         if self.group.as_ref().is_some_and(|group| group.fitness.has_stalled(now)) {
             return true;
@@ -170,8 +170,13 @@ impl Stack {
         let Some((view, holds)) = self.view().zip(self.holds()) else { return false };
 
         let mut others = view.members.iter().filter(|member| member.id != self.id);
-        holds.obstacle().is_none()
-            && others.any(|member| self.detector.machine.is_overdue(member.id, now))
+        let misses_member = others.any(|member| self.detector.machine.is_overdue(member.id, now));
+
+        // A working majority renews the lease when half of it is left.
+        let is_lease_short =
+            self.lock().is_some_and(|lock| lock.lease_until(now) < now + view.lease * 2 / 5);
+
+        holds.obstacle().is_none() && (misses_member || is_lease_short)
     }
 
     /// Returns the state for status reports.

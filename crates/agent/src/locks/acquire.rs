@@ -217,13 +217,7 @@ impl Acquirer {
 
     /// Whether this node or the member that has granted a lock sees a risk to its guard (L17).
     pub(crate) async fn advises_hold(&self, grant: &Grant) -> bool {
-        let is_at_risk = match grant {
-            // A working majority renews a lease when half of it is left. With much less, a client could be stopped
-            // just after its start.
-            Grant::Own(guard, _) => guard.valid_for() < self.group.lease() * 2 / 5,
-            Grant::Relayed(lock) => lock.granted.advises_hold,
-        };
-        if is_at_risk {
+        if matches!(grant, Grant::Relayed(lock) if lock.granted.advises_hold) {
             return true;
         }
 

@@ -41,7 +41,8 @@ impl Node {
     }
 
     /// Returns whether work should start only after its guard has become a hold. That is so while this member misses
-    /// another one, because the group may then go on without this one, and after a stall of this process.
+    /// another one, because the group may then go on without this one. It is also so after a stall of this process,
+    /// and while little of the lease is left.
     pub async fn advises_hold(&self) -> bool {
         let now = self.now();
         self.inspect(move |core| core.advises_hold(now)).await
