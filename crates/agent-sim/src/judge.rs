@@ -87,11 +87,15 @@ impl Judge {
             self.fail(format!("{} continues alone after a failure", names[0]));
         }
 
+        let newcomers: Vec<_> = names.iter().filter(|it| !self.is_member(it)).collect();
         let removed = self.members().on_view(machine, view, names);
         if let Some(removed) = removed {
             self.add(GROUP, Fact::NewView);
             for machine in removed {
                 self.add(&machine, Fact::Removed);
+            }
+            for machine in newcomers {
+                self.add(machine, Fact::Admitted);
             }
         }
         self.note_consequences();

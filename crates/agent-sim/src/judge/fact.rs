@@ -19,6 +19,8 @@ pub(crate) enum Fact {
     HandedOver,
     /// The operator has run `forget` for it.
     Retired,
+    /// A new view has made it a member.
+    Admitted,
     /// A new view has left it out.
     Removed,
     Forced,

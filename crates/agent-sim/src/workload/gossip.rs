@@ -240,8 +240,8 @@ impl Gossip {
             };
             let has_earlier_loss = self.writes.borrow().iter().any(may_be_lost);
             // Members ask an observer for its last stop only when it is promoted.
-            let may_be_promoted = self.judge.has(Fact::NewView) && self.judge.is_member(origin);
-            let may_learn = ended.contains(machine) || may_be_promoted;
+            let is_promoted = self.judge.machines(&[Fact::Admitted]).contains(origin);
+            let may_learn = ended.contains(machine) || is_promoted;
             (has_earlier_loss && may_learn).then_some(Excuse::EarlierGap)
         }
     }

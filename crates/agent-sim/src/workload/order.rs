@@ -326,16 +326,18 @@ impl Order {
         self.judge.if_forgotten().or(excuse)
     }
 
-    /// Whether a member has been killed in the last steps of its stop since this time, or has taken them with a full disk.
+    /// Whether a member has been killed in the last steps of its stop since this time, or the last one has stopped with a full disk.
     fn has_interrupted_stop(&self, time: Duration) -> bool {
         let full = self.judge.machines(&[Fact::Impaired(Impairment::FullDisk)]);
         let mut ending = BTreeSet::new();
+        let mut is_last_full = false;
 
         for entry in self.judge.since(time) {
+            if entry.fact == Fact::Stopped && entry.is_member {
+                is_last_full = full.contains(&entry.machine);
+            }
             match entry.fact {
-                Fact::HandedOver if entry.is_member && full.contains(&entry.machine) => {
-                    return true;
-                }
+                Fact::MembersEnded if is_last_full => return true,
                 Fact::HandedOver => _ = ending.insert(entry.machine),
                 Fact::Started => _ = ending.remove(&entry.machine),
                 Fact::Crashed if entry.is_member && ending.contains(&entry.machine) => return true,

@@ -79,6 +79,25 @@ fn gap_of_an_earlier_round_needs_a_restart_of_the_own_agent() {
 }
 
 #[test]
+fn late_gap_needs_the_promotion_of_its_publisher() {
+    let gossip = published();
+    let notice = "1 message is missing: published by n0 on this topic";
+    gossip.judge.record("n0", Fact::Crashed);
+    gossip.judge.record("n0", Fact::Started);
+    trace::advance(secs(1));
+    gossip.judge.begin_round();
+
+    gossip.judge.view(2, &["n0", "n1", "n2"]);
+    gossip.check_missed("n1", notice);
+    gossip.judge.expect_violation(notice);
+
+    gossip.judge.view(3, &["n1", "n2"]);
+    gossip.judge.view(4, &["n1", "n2", "n0"]);
+    gossip.check_missed("n1", notice);
+    gossip.judge.expect_excuses(&[Excuse::EarlierGap]);
+}
+
+#[test]
 fn unknown_gap_after_a_single_restart_fails() {
     let gossip = published();
     gossip.judge.record("n1", Fact::Crashed);
