@@ -122,7 +122,7 @@ def check_end(example: str, terminal: Terminal) -> None:
         assert "Usage:" not in done.stderr, printed
     else:
         # A story or a run without one of its rules ends with the violation that it is meant to show.
-        shows_violation = "roundelay sim" in example and "--without" in example
+        shows_violation = bool(re.search(r"story .*--without|--without wait-for-majority", example))
         assert done.returncode in (0, int(shows_violation)), printed
 
 
