@@ -93,6 +93,8 @@ pub(crate) struct Goals {
     views: BTreeMap<Instance, u64>,
     /// The view of the last beat of each instance, even if it only votes or has left since.
     beats: BTreeMap<Instance, u64>,
+    /// The last view in which each instance was wedged before it had caught up. Its report there stays without memory (V2).
+    wedged_behind: BTreeMap<Instance, u64>,
     pub(crate) newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,

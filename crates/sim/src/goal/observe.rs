@@ -18,7 +18,9 @@ impl Goals {
         match seen {
             Seen::Sent(_, stack::Message::Change(message)) => match &message.body {
                 change::Body::Decided { value } => self.on_decided(&value.view),
-                change::Body::Beat { .. } => _ = self.beats.insert(who, message.view),
+                change::Body::Beat { wedged, .. } => {
+                    self.on_beat(who, message.view, wedged.is_some());
+                }
                 _ => {}
             },
             Seen::Saved(record) => {

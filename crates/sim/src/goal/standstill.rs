@@ -101,10 +101,22 @@ impl Goals {
         (has_survivor || counts_as_durable).then_some(Excuse::WitnessLost)
     }
 
-    /// Whether a member has worked in this view, and has delivered all messages from before it.
+    pub(super) fn on_beat(&mut self, who: Instance, view: u64, is_wedged: bool) {
+        self.beats.insert(who, view);
+        if is_wedged && self.is_behind(who, view) {
+            self.wedged_behind.insert(who, view);
+        }
+    }
+
+    /// Whether a member has worked in this view, and has delivered all messages from before it in time for its report.
     fn has_caught_up(&self, who: Instance, view: &View) -> bool {
-        let base = self.bases.get(&view.number).copied().unwrap_or(0);
-        self.beats.get(&who) >= Some(&view.number) && self.delivered(who) >= base
+        self.beats.get(&who) >= Some(&view.number)
+            && !self.is_behind(who, view.number)
+            && self.wedged_behind.get(&who) != Some(&view.number)
+    }
+
+    fn is_behind(&self, who: Instance, view: u64) -> bool {
+        self.delivered(who) < self.bases.get(&view).copied().unwrap_or(0)
     }
 }
 
@@ -145,6 +157,19 @@ mod tests {
 
         assert_eq!([without(&[1]), without(&[2]), without(&[3])], [None; 3]);
         assert_eq!(without(&[2, 3]), Some(Excuse::MajorityLost));
+    }
+
+    #[test]
+    fn member_that_catches_up_after_its_promise_has_no_memory() {
+        let view = view_of(2, &[1, 2], &[]);
+        for is_wedged in [false, true] {
+            let mut goals = Goals { bases: [(2, 5)].into(), ..Goals::default() };
+            goals.on_beat(who(1), 2, is_wedged);
+            goals.delivered.insert(who(1), 5);
+            goals.on_beat(who(1), 2, true);
+
+            assert_eq!(goals.has_caught_up(who(1), &view), !is_wedged);
+        }
     }
 
     #[test]
