@@ -8,7 +8,7 @@ use roundelay_core::{Name, view::Record};
 
 /// The version of the format. A program refuses a higher one, and reads all lower ones. Optional fields need no new
 /// version, unless it is unsafe to skip them.
-pub(super) const FORMAT: u32 = 5;
+pub(super) const FORMAT: u32 = 6;
 
 /// A record, and the node that it belongs to.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,7 +8,7 @@ use roundelay_core::Name;
 use std::fmt;
 
 /// The number of the protocol that nodes, agents and clients speak. Only nodes with the same number form a group.
-pub const PROTOCOL: u32 = 3;
+pub const PROTOCOL: u32 = 4;
 
 /// The maximum length of a release, in bytes.
 const RELEASE_BYTES_MAX: usize = 32;

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 
 #: A client works with the agents that have its number, whatever their version.
-PROTOCOL = 3
+PROTOCOL = 4
 #: The version of this package, as in Cargo.toml.
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 
 #: The header in which a call or an answer has the number of its sender.
 PROTOCOL_KEY = "roundelay-protocol"
