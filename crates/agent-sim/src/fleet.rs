@@ -189,10 +189,10 @@ impl Fleet {
 
         let mut all = self.flags(at);
         all.extend(flags.iter().map(ToString::to_string));
-        let is_first = all.iter().all(|flag| !flag.starts_with("--join"));
+        let needs_init = self.needs_init(at, &all);
 
         self.launch(at, all);
-        if is_first {
+        if needs_init {
             self.init_in_background(at);
         }
     }

@@ -17,9 +17,7 @@ async fn init(fence_above: u64) -> Result<(), String> {
 impl Fleet {
     /// Starts a machine of [`List::Addresses`] without `--join`, and runs no `init`.
     pub(crate) fn start_without_list(&mut self, at: usize) {
-        let mut flags = self.flags(at);
-        flags.retain(|flag| !flag.starts_with("--join"));
-        self.launch(at, flags);
+        self.start_with_list(at, &[]);
     }
 
     /// Starts a machine of [`List::Addresses`] with a file that lists only itself.
@@ -27,9 +25,14 @@ impl Fleet {
         let file = self.world.root().join("one.txt");
         fs::write(&file, format!("{0} {0}", self.name(at))).unwrap();
 
+        self.start_with_list(at, &[&format!("--join={}", file.display())]);
+    }
+
+    /// Starts a machine of [`List::Addresses`] with these flags in place of its `--join`, and runs no `init`.
+    pub(crate) fn start_with_list(&mut self, at: usize, list: &[&str]) {
         let mut flags = self.flags(at);
         flags.retain(|flag| !flag.starts_with("--join"));
-        flags.push(format!("--join={}", file.display()));
+        flags.extend(list.iter().map(ToString::to_string));
         self.launch(at, flags);
     }
 
@@ -49,6 +52,16 @@ impl Fleet {
     /// Runs `roundelay init` in the background. An agent on loopback needs none, and refuses it.
     pub(super) fn init_in_background(&mut self, at: usize) {
         self.spawn(at, init(0));
+    }
+
+    /// Whether the operator has to run `init` after this start, because the agent creates no group by itself.
+    pub(super) fn needs_init(&self, at: usize, flags: &[String]) -> bool {
+        let has_no_list = flags.iter().all(|flag| !flag.starts_with("--join"));
+        let lists_only_itself = self.setup.list != List::Addresses
+            && self.candidates().count() == 1
+            && !self.is_observer(at);
+
+        has_no_list || (lists_only_itself && !self.judge.has_data(self.name(at)))
     }
 
     pub(super) fn join_flags(&self, at: usize) -> Vec<String> {

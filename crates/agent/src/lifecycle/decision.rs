@@ -19,7 +19,7 @@ pub(super) enum Machines {
 pub(super) enum Decision {
     /// The agent joins a group or returns to its own, and never creates one.
     Join,
-    /// The agent creates a group, because it is only a trial, or the only listed machine. It grants nothing until a former
+    /// The agent creates a group, because it is only a trial, or its only founder. It grants nothing until a former
     /// group has had the time to find it.
     CreateAlone,
     /// The agent waits for its former group to find it, or for `roundelay init`.
@@ -31,22 +31,24 @@ pub(super) enum Decision {
 }
 
 /// A second group would grant the same locks. So an agent creates one only if it knows of none, and
-/// has a complete list: any machine that a list leaves out could be in a group. An empty list is complete only for a
-/// trial, on loopback or with `--dev`.
+/// has a complete list: any machine that a list leaves out could be in a group.
+///
+/// A list without another machine proves nothing, because others can join a first machine that never lists them. Such a
+/// list counts as complete only if the agent `may_create_alone`.
 pub(super) fn decide(
     machines: &Machines,
     group_exists: bool,
     is_observer: bool,
-    is_trial: bool,
+    may_create_alone: bool,
 ) -> Decision {
     if group_exists || is_observer {
         return Decision::Join;
     }
 
+    let alone = if may_create_alone { Decision::CreateAlone } else { Decision::AwaitInit };
     match machines {
-        Machines::Contacts(contacts) if contacts.is_empty() && is_trial => Decision::CreateAlone,
-        Machines::Contacts(contacts) if contacts.is_empty() => Decision::AwaitInit,
-        Machines::Members(members) if members.list.len() == 1 => Decision::CreateAlone,
+        Machines::Contacts(contacts) if contacts.is_empty() => alone,
+        Machines::Members(members) if members.list.len() == 1 => alone,
         Machines::Members(_) => Decision::CreateTogether,
         Machines::Fleet { fleet, .. } if fleet.is_founder() => Decision::CreateFleet,
         Machines::Contacts(_) | Machines::Fleet { .. } => Decision::Join,

@@ -204,8 +204,8 @@ impl Startup {
 
     fn new(args: &Agent, mut listing: Listing, knows_group: bool) -> Self {
         listing.group_exists |= knows_group;
-        let is_trial = args.dev || is_on_loopback(args, &listing.own.address);
-        let decision = decide(&listing.machines, listing.group_exists, args.observer, is_trial);
+        let alone = may_create_alone(args, &listing.own);
+        let decision = decide(&listing.machines, listing.group_exists, args.observer, alone);
 
         let peers = match (&listing.machines, decision) {
             (Machines::Members(members), _) => members.clone(),
@@ -276,6 +276,19 @@ impl Startup {
         }
         group
     }
+}
+
+/// Whether an agent that knows of no other machine creates a group without `roundelay init`.
+///
+/// A trial does, on loopback or with `--dev`. So does an agent that `--founders` names: the operator has chosen it, and
+/// its DNS name lists every later machine, as that of a Kubernetes service does.
+fn may_create_alone(args: &Agent, own: &Peer) -> bool {
+    // `--listen` can differ from the line of a file.
+    let listen = args.listen.as_deref().and_then(|text| Address::parse(text).ok());
+    let is_local = listen.iter().chain([&own.address]).all(|it| is_on_loopback(args, it));
+    let is_founder = args.founders.contains(&own.name) && !args.join.iter().any(|it| is_file(it));
+
+    args.dev || is_local || is_founder
 }
 
 /// Returns the limits of the archive, if the agent has one.

@@ -50,6 +50,9 @@ async fn only_new_founders_of_a_file_create_a_group() {
 
     for (own, lines, flags, knows_group, expected) in [
         (1, 1, "", false, (CreateAlone, 1, 0, 0)),
+        (1, 1, "--insecure", false, (AwaitInit, 1, 0, 0)),
+        (1, 1, "--insecure", true, (Join, 1, 0, 0)),
+        (1, 1, "--listen 0.0.0.0", false, (AwaitInit, 1, 0, 0)),
         (7, 7, "", false, (CreateTogether, 7, 0, 0)),
         (1, 3, "", true, (Join, 3, 0, 0)),
         (1, 3, "--observer", false, (Join, 1, 2, 3)),
