@@ -6,12 +6,18 @@
 //! at its join addresses, in rounds, until it knows that its group has contained one of these
 //! machines. It grants nothing before the first round has ended, or after it has found another
 //! group.
+//!
+//! Silence at a join address usually stops nobody: the last member of a group has to work without
+//! the others. But a group that has only ever had one member may be a forgotten first try. If it
+//! gets a new join address, it grants nothing until that address has answered, or the operator has
+//! confirmed the group.
 
 #[cfg(test)]
 mod tests;
 
 use crate::id::Name;
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use core::mem;
 
 /// The number of addresses that a node remembers.
 pub const ADDRESSES_MAX: usize = 256;
@@ -22,6 +28,9 @@ pub const ADDRESSES_MAX: usize = 256;
 pub enum Standing {
     /// The first round has not ended. The node grants nothing yet.
     Checking,
+    /// The group has only ever had this member, and a new join address has not answered. The node
+    /// grants nothing yet.
+    Unconfirmed,
     /// Nothing suggests that the node is in the wrong group.
     Clear,
     /// A join address leads to another group. The node grants nothing.
@@ -72,6 +81,8 @@ pub enum Answer {
     Welcome(Name),
     /// The node is in another group.
     OtherGroup(Option<Name>, Stance),
+    /// The join address leads only to the caller.
+    Myself,
 }
 
 /// The part of the check that survives a restart. It belongs to one group.
@@ -82,6 +93,11 @@ pub struct Memory {
     pub own: Vec<String>,
     /// The other group at a join address. It stays known while it is unreachable.
     pub other: Option<Contact>,
+    /// The join addresses that may stay silent, if the group has only ever had one member: those at
+    /// its creation, those that have answered, and those that the operator has confirmed.
+    ///
+    /// `None` for any other group, and in the memory of an earlier release.
+    pub accepted: Option<Vec<String>>,
 }
 
 /// The check of one node.
@@ -99,6 +115,8 @@ pub struct JoinCheck {
     has_finished_round: bool,
     /// The other group that the current round has found.
     found: Option<Contact>,
+    /// The join addresses at which the current round has found no group that grants locks.
+    harmless: BTreeSet<String>,
 }
 
 impl JoinCheck {
@@ -111,8 +129,19 @@ impl JoinCheck {
             memory.other = None;
         }
 
-        let names = BTreeSet::new();
-        Self { me, joins, names, memory, is_returning, has_finished_round: false, found: None }
+        // Without a list, the present addresses count as those at the creation of the group.
+        memory.accepted.get_or_insert_with(|| joins.clone());
+
+        Self {
+            me,
+            joins,
+            names: BTreeSet::new(),
+            memory,
+            is_returning,
+            has_finished_round: false,
+            found: None,
+            harmless: BTreeSet::new(),
+        }
     }
 
     /// Returns whether this node may grant locks.
@@ -123,9 +152,18 @@ impl JoinCheck {
 
         match &self.memory.other {
             Some(other) => Standing::Stray(other.clone()),
-            None if self.has_finished_round => Standing::Clear,
-            None => Standing::Checking,
+            None if !self.has_finished_round => Standing::Checking,
+            None if self.unanswered().next().is_some() => Standing::Unconfirmed,
+            None => Standing::Clear,
         }
+    }
+
+    /// Returns the new join addresses that have to answer before this node grants locks.
+    pub fn unanswered(&self) -> impl Iterator<Item = &String> {
+        let waits = self.has_doubts() && self.memory.other.is_none();
+        let accepted = self.memory.accepted.as_ref().filter(|_| waits);
+
+        self.joins.iter().filter(move |join| accepted.is_some_and(|it| !it.contains(join)))
     }
 
     /// Returns what this node tells its callers. It cannot speak for other members, which have
@@ -136,7 +174,7 @@ impl JoinCheck {
             _ if !self.is_returning => Stance::New,
             Standing::Checking => Stance::Checking,
             Standing::Stray(Contact { name: Some(name), .. }) => Stance::YieldsTo(name),
-            Standing::Stray(_) | Standing::Clear => Stance::Grants,
+            Standing::Stray(_) | Standing::Unconfirmed | Standing::Clear => Stance::Grants,
         }
     }
 
@@ -166,9 +204,25 @@ impl JoinCheck {
     pub fn on_member(&mut self, name: &Name) {
         if *name != self.me {
             self.names.insert(name.clone());
+            self.memory.accepted = None;
         }
 
         self.check_invariants();
+    }
+
+    /// Notes that the group comes from a recovery without a quorum. The operator has chosen it then.
+    pub fn on_recovery(&mut self) {
+        self.memory.accepted = None;
+    }
+
+    /// Lets the group work although its join addresses are silent, if it waits for that. Returns
+    /// whether it did. The rounds go on, so the node can still turn out to be a stray.
+    pub fn confirm(&mut self) -> bool {
+        let waits = self.standing() == Standing::Unconfirmed;
+        if waits {
+            self.accept(self.joins.clone());
+        }
+        waits
     }
 
     /// Notes that an earlier version has not kept the addresses of former members. If the group has
@@ -199,12 +253,16 @@ impl JoinCheck {
     pub fn on_answer(&mut self, join: &str, answer: Answer) {
         match answer {
             Answer::OwnGroup => self.remember(join),
-            Answer::Welcome(name) => self.on_address(&name, join),
+            Answer::Welcome(name) if self.names.contains(&name) => self.remember(join),
+            Answer::Welcome(_) | Answer::Myself => _ = self.harmless.insert(join.into()),
             // A former member has lost its data and created a group. It is the stray.
             Answer::OtherGroup(Some(name), _) if self.names.contains(&name) => self.remember(join),
             // Two nodes list each other. The one that was granting first continues.
             Answer::OtherGroup(_, Stance::YieldsTo(name))
-                if name == self.me || self.names.contains(&name) => {}
+                if name == self.me || self.names.contains(&name) =>
+            {
+                self.harmless.insert(join.into());
+            }
             Answer::OtherGroup(_, Stance::Checking) if self.has_finished_round => {}
             // A new machine has started without join addresses, beside a group that was working.
             Answer::OtherGroup(_, Stance::New) if self.is_established() => self.remember(join),
@@ -218,10 +276,15 @@ impl JoinCheck {
     /// could have settled the check.
     pub fn end_round(&mut self) {
         let found = self.found.take();
+        let harmless = mem::take(&mut self.harmless);
         self.has_finished_round = true;
 
         if self.has_doubts() && self.memory.other.is_none() {
             self.memory.other = found;
+        }
+        // One address can lead to several machines, so a round that has met another group clears none.
+        if self.memory.other.is_none() {
+            self.accept(harmless);
         }
 
         debug_assert_ne!(self.standing(), Standing::Checking, "the first round decides");
@@ -236,6 +299,20 @@ impl JoinCheck {
     /// Whether this node grants locks in a group that has had other members.
     fn is_established(&self) -> bool {
         !self.names.is_empty() && self.standing() == Standing::Clear
+    }
+
+    /// Lets these join addresses stay silent from now on. A full list keeps only the present ones.
+    fn accept(&mut self, joins: impl IntoIterator<Item = String>) {
+        let Some(accepted) = &mut self.memory.accepted else { return };
+
+        for join in joins {
+            if !accepted.contains(&join) {
+                accepted.push(join);
+            }
+        }
+        if accepted.len() > ADDRESSES_MAX {
+            accepted.retain(|address| self.joins.contains(address));
+        }
     }
 
     /// Adds an address of the group. A full list drops its oldest address that is no join address.

@@ -129,6 +129,29 @@ impl Node {
         standing.wait_for(condition).await.expect("this handle keeps the sender").clone()
     }
 
+    /// Returns the addresses of [`Builder::check_join`](crate::Builder::check_join) that have to answer before the
+    /// standing can be clear. Only a group that has always had one member waits for them, and only for those that it has
+    /// got after its creation.
+    pub fn unanswered_joins(&self) -> Vec<String> {
+        let check = lock(&self.shared().strays.check);
+        check.as_ref().map_or_default(|(check, _)| check.unanswered().cloned().collect())
+    }
+
+    /// Ends the wait for [`Node::unanswered_joins`], and returns whether there was one. The addresses first get a few
+    /// seconds to answer.
+    ///
+    /// Call this only if no other group exists, because both would grant the same locks.
+    pub async fn confirm_group(&self) -> bool {
+        if self.unanswered_joins().is_empty() {
+            return false;
+        }
+        self.wait_standing(|standing| *standing != Standing::Checking).await;
+
+        let mut is_confirmed = false;
+        self.shared().strays.update(|check| is_confirmed = check.confirm());
+        is_confirmed
+    }
+
     /// Asks at the addresses of [`Builder::check_join`](crate::Builder::check_join) now, without regard to former
     /// members. Returns a node of another group, unless one of the addresses leads to the group of this node.
     pub async fn find_other_group(&self) -> Option<Contact> {

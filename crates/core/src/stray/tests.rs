@@ -62,6 +62,65 @@ fn stray_stays_one_until_the_address_is_removed() {
     assert_eq!(returning(&["b:1"], memory.clone()).standing(), Standing::Checking);
 }
 
+/// The check of a node that has created its group without join addresses, after a silent round.
+fn with_new_joins(joins: &[&str]) -> JoinCheck {
+    let first = JoinCheck::new(name("web2"), Vec::new(), None);
+    let mut check = returning(joins, first.memory().clone());
+    check.end_round();
+    check
+}
+
+#[test]
+fn each_new_join_address_has_to_answer_once() {
+    let yields = Answer::OtherGroup(Some(name("web1")), Stance::YieldsTo(name("web2")));
+    let checks = Answer::OtherGroup(Some(name("web1")), Stance::Checking);
+
+    for answer in [Answer::Welcome(name("web1")), Answer::Myself, yields] {
+        let mut check = with_new_joins(&["a:1", "b:1"]);
+        assert_eq!(round(&mut check, "a:1", answer.clone()), Standing::Unconfirmed);
+        assert_eq!(round(&mut check, "b:1", checks.clone()), Standing::Unconfirmed);
+
+        let mut check = returning(&["a:1", "b:1"], check.memory().clone());
+        assert!(check.unanswered().eq(["b:1"]));
+        assert_eq!(round(&mut check, "b:1", answer), Standing::Clear);
+    }
+}
+
+#[test]
+fn address_of_another_group_stays_new() {
+    let mut check = with_new_joins(&["a:1"]);
+    check.on_answer("a:1", Answer::Welcome(name("web3")));
+    assert_eq!(round(&mut check, "a:1", other("web1")), stray("a:1", "web1"));
+    assert!(!check.confirm());
+
+    let without = returning(&[], check.memory().clone());
+    assert!(returning(&["a:1"], without.memory().clone()).unanswered().eq(["a:1"]));
+}
+
+#[test]
+fn confirmed_group_can_still_be_a_stray() {
+    let mut check = with_new_joins(&["a:1"]);
+    assert!(check.confirm());
+    assert_eq!(check.standing(), Standing::Clear);
+
+    assert_eq!(round(&mut check, "a:1", other("web1")), stray("a:1", "web1"));
+}
+
+#[test]
+fn second_member_or_recovery_ends_the_wait_for_an_answer() {
+    let events: [fn(&mut JoinCheck); 2] =
+        [|check| check.on_member(&name("web3")), JoinCheck::on_recovery];
+
+    for event in events {
+        let mut check = with_new_joins(&["a:1"]);
+        event(&mut check);
+        assert_eq!(check.standing(), Standing::Clear);
+
+        // This holds even if the names of the former members are lost.
+        assert_eq!(returning(&["b:1"], check.memory().clone()).unanswered().count(), 0);
+    }
+}
+
 #[test]
 fn any_machine_of_the_group_settles_the_check() {
     let proofs: [fn(&mut JoinCheck); 6] = [

@@ -77,8 +77,14 @@ pub(super) fn concerns_contacts(member: &gossip::Member, stack: &Stack, known: &
     saved.len() < limit || saved.iter().any(|(name, _)| *name == member.name)
 }
 
-/// Tells the join check which machines the group contains.
+/// Tells the join check which machines the group contains, and whether it comes from a recovery.
 pub(super) fn update_join_check(check: &mut JoinCheck, stack: &Stack) {
+    if let Some((group, branch)) = stack.open_group().zip(stack.branch())
+        && group.run != branch.origin
+    {
+        check.on_recovery();
+    }
+
     for name in stack.view().into_iter().flat_map(names_in) {
         check.on_member(name);
     }

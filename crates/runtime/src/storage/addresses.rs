@@ -1,7 +1,8 @@
 //! Keeps the memory of the [join check](roundelay_core::stray) in the data directory.
 //!
 //! `addresses.txt` has a line `own host:port` for each machine that the group has contained, and a
-//! line `other host:port [name]` if a join address leads to another group. Invalid lines are skipped.
+//! line `other host:port [name]` if a join address leads to another group. A group that has only ever had
+//! one member has a line `alone [host:port …]`, with the join addresses that may stay silent. Invalid lines are skipped.
 
 use super::saver::Saver;
 use crate::file;
@@ -59,6 +60,9 @@ fn parse(text: &str) -> Memory {
                 let name = words.next().and_then(|name| Name::new(name).ok());
                 memory.other = Some(Contact::new(address, name));
             }
+            (Some("alone"), first) => {
+                memory.accepted = Some(first.into_iter().chain(words).map(Into::into).collect());
+            }
             _ => {}
         }
     }
@@ -73,7 +77,12 @@ fn format(memory: &Memory) -> String {
         None => format!("other {address}\n"),
     });
 
-    own.chain(other).collect()
+    let alone = memory.accepted.iter().map(|addresses| {
+        let line = addresses.iter().fold("alone".to_owned(), |line, it| line + " " + it);
+        line + "\n"
+    });
+
+    own.chain(other).chain(alone).collect()
 }
 
 #[cfg(test)]
@@ -82,7 +91,8 @@ mod tests {
 
     #[test]
     fn invalid_lines_are_skipped() {
-        for text in ["own a:1\nown [::1]:2\nother b:3 web1\n", "other b:3\n", ""] {
+        let full = "own a:1\nown [::1]:2\nother b:3 web1\nalone c:4 d:5\n";
+        for text in [full, "other b:3\n", "alone\n", ""] {
             assert_eq!(format(&parse(text)), text);
             assert_eq!(format(&parse(&format!("own\n\u{fffd} x\n\n{text}"))), text);
         }

@@ -14,7 +14,14 @@ use roundelay_core::{
     View,
     stray::{Answer, Contact, JoinCheck, Memory, Stance, Standing},
 };
-use std::{cell::Cell, sync::Mutex, time::Duration};
+use std::{
+    cell::Cell,
+    sync::{
+        Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -88,8 +95,12 @@ impl Connector {
         }
 
         addresses.truncate(MACHINES_MAX);
+        let others = &AtomicUsize::new(addresses.len());
         let ask = |address| async move {
-            if let Some(answer) = self.ask(address).await {
+            let Some(answer) = self.ask(address).await else { return };
+
+            // A DNS name lists this node beside the others, and its own answer says nothing about them.
+            if answer != Answer::Myself || others.fetch_sub(1, Ordering::Relaxed) == 1 {
                 update(&|check| check.on_answer(join, answer.clone()));
             }
         };
@@ -103,6 +114,7 @@ impl Connector {
         let reason = match self.call(address, hello).await {
             Ok((Welcome { stance: Stance::Shares, .. }, ..)) => return Some(Answer::OwnGroup),
             Ok((welcome, ..)) => return Some(Answer::Welcome(welcome.name)),
+            Err(DialError::Myself) => return Some(Answer::Myself),
             Err(DialError::Refused(reason)) => reason,
             // The node runs, and does not say which group it is in. Unless it has been a member, that may be another one.
             Err(DialError::Mismatch(other)) => {
