@@ -16,7 +16,7 @@ class FakeAgent(grpc.GenericRpcHandler):
     """Each of its `methods` takes a request and its context, and returns or yields fields."""
 
     def __init__(self) -> None:
-        self.methods: dict[str, Callable[..., object]] = {"Status": self.status}
+        self.methods: dict[str, Callable[..., object]] = {"Status": self.status, "Values": lambda *_: {}}
         self.is_frozen = False
         #: Each answer begins with these headers.
         self.headers = {"roundelay-protocol": str(protocol.PROTOCOL), "roundelay-version": protocol.VERSION}

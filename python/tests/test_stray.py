@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 import roundelay
-from fakes import FakeAgent, doubting
+from fakes import FakeAgent, doubting, refuse
 
 WARNING = "is in a group of its own"
 
@@ -27,6 +27,20 @@ def test_jobs_of_a_stray_may_be_old(stray: FakeAgent, caplog: pytest.LogCaptureF
 
     stray.methods["Status"] = stray.status
     assert not roundelay.jobs()[0].may_be_old
+
+
+def test_jobs_need_an_answer_of_the_members(fake: FakeAgent) -> None:
+    fake.methods["Jobs"] = lambda *_: {"jobs": [{"name": "backup"}]}
+    fake.methods["Values"] = refuse
+    with pytest.raises(roundelay.Unavailable):
+        roundelay.jobs(timeout=0.5)
+
+
+def test_wait_for_a_new_join_address_names_init(fake: FakeAgent) -> None:
+    waiting = doubting("SEARCHING") | {"unanswered": ["web1:7464"]}
+    fake.methods["Status"] = lambda *call: fake.status(*call) | waiting
+    with pytest.raises(roundelay.Unavailable, match=r"web1:7464.*on fake: roundelay init"):
+        roundelay.jobs(timeout=0.5)
 
 
 def test_stray_does_not_deny_a_job(stray: FakeAgent) -> None:

@@ -19,7 +19,10 @@ use roster::{Roster, is_connected};
 use roundelay::{Node, NodeId, Time, core::stack};
 use roundelay_agent_core::readiness::{Need, Readiness, Reason};
 use roundelay_client::{
-    api::{obstacle::INIT_REMEDY, v1},
+    api::{
+        obstacle::{INIT_REMEDY, unconfirmed},
+        v1,
+    },
     boot,
 };
 use roundelay_program::output::OtherGroup;
@@ -100,7 +103,7 @@ impl StatusSource {
         let group = status.founding.as_ref().filter(|_| !node.observes()).and_then(|it| it.run);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         let awaited = if view == 0 { awaited(&status) } else { &[] };
-        let unanswered = if view == 0 { self.unanswered(&status) } else { Vec::new() };
+        let unanswered = if view == 0 { self.unanswered(&status) } else { node.unanswered_joins() };
         let order = status.order.as_ref().filter(|_| view > 0);
         let send_ids = node.view().is_some();
         let late = status.change.iter().filter(|_| !node.observes()).flat_map(|it| &it.late);
@@ -219,6 +222,7 @@ impl StatusSource {
                 )
             }
             Reason::NoMajority => "cannot reach a majority of the group".into(),
+            Reason::Searching if let Some(problem) = unconfirmed(&status) => problem.text,
             Reason::Searching if self.joins.is_empty() => {
                 "starting: a former group may still find this agent".into()
             }
@@ -277,6 +281,7 @@ fn observed_through(member: v1::StatusResponse, own: v1::StatusResponse) -> v1::
         order_wait: member.order_wait,
         changing: member.changing,
         provisional: member.provisional,
+        unanswered: member.unanswered,
         features: member.features,
         joins_other: member.joins_other,
         strays: if own.strays.is_empty() { member.strays } else { own.strays },

@@ -111,6 +111,14 @@ pub(crate) struct Listing {
     pub(crate) may_be_old: Option<bool>,
 }
 
+impl Listing {
+    /// Lists locks or jobs. A silent member may have granted locks that the others do not know.
+    pub(crate) fn of_group(answer: Answer, has_doubt: bool) -> Self {
+        let lacks_member = matches!(&answer, Answer::Locks { silent, .. } if !silent.is_empty());
+        Self { answer, may_be_old: Some(has_doubt || lacks_member) }
+    }
+}
+
 /// The result of a check of `doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {

@@ -64,7 +64,7 @@ async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
     if has_group || !output.is_human() {
         let Work { locks, silent, draining, .. } = work;
         let answer = Answer::Locks { locks, silent, draining };
-        output.report(Listing { answer, may_be_old: Some(doubt.is_some()) }).await;
+        output.report(Listing::of_group(answer, doubt.is_some())).await;
     }
     if output.is_human()
         && let Err(error) = print_jobs_and_problems(agent, output, has_group).await

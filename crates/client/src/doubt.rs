@@ -2,19 +2,26 @@
 
 use crate::{
     api::{
+        obstacle::unconfirmed,
         readiness::Subject,
         v1::{self, Reason},
     },
     calls::POLL,
+    connection::Agent,
+    explanation::Postponed,
     link::{Link, Patience, Retry},
 };
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a command without a time limit waits for an agent to find its group. A restarted agent usually needs less.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The part of a time limit that is left for the answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+/// The doubt about an answer if [`is_up_to_date`] fails.
+pub const NOT_CONFIRMED: &str = "not all members have answered in time, so the answer of the agent may be out of date; \
+                                 `roundelay doctor` checks each of them";
 
 /// Tells a user who follows the group when the output may be out of date, and when it is current again.
 #[derive(Debug, Default)]
@@ -27,6 +34,23 @@ pub fn doubt_of(agent: &v1::StatusResponse, subject: Subject) -> Option<Reason> 
     let readiness = agent.readiness?;
     let doubt = if subject == Subject::Values { readiness.values } else { readiness.group };
     doubt.map(|doubt| doubt.reason())
+}
+
+/// Returns the error for a read that the agent does not vouch for. This status has the doubt.
+pub fn refusal(status: &v1::StatusResponse, doubt: Reason) -> anyhow::Error {
+    match unconfirmed(status) {
+        Some(problem) => Retry::Never.mark(Postponed(problem.text.into()).into()),
+        None => doubt.into(),
+    }
+}
+
+/// Returns whether the members confirm in time that the agent has missed nothing from before this call.
+///
+/// The status does not show that, because an agent needs a few seconds to notice that it is cut off. But a read of any
+/// value takes a round of all members in one view (K14), and each change of a job waits for all members of its view.
+pub async fn is_up_to_date(agent: &Agent, limit: Duration) -> bool {
+    let request = v1::ValuesRequest { topic: "jobs".into(), sizes_only: true, ..<_>::default() };
+    matches!(timeout(limit, agent.calls.clone().values(request)).await, Ok(Ok(_)))
 }
 
 /// Returns the doubt that has come with some values.

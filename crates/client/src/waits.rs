@@ -4,7 +4,7 @@ pub use crate::under_lock::LOCK;
 
 use crate::{
     api::{
-        obstacle::{missing, obstacle},
+        obstacle::{missing, obstacle, unconfirmed},
         readiness::Subject,
         v1::{self, member::State},
     },
@@ -230,6 +230,10 @@ impl Wait {
         status: v1::StatusResponse,
         is_long: bool,
     ) -> Option<String> {
+        if let Some(problem) = unconfirmed(&status) {
+            return Some(problem.text);
+        }
+
         let (fault, delay) = match self.awaited {
             Awaited::Answer
             | Awaited::Change

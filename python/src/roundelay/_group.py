@@ -15,7 +15,7 @@ from ._question import Question
 from ._retry import Failure, Policy, Retry
 from ._status import Doubt, doubt_of
 from ._turns import Turn
-from ._waits import Awaited, Wait
+from ._waits import Awaited, Wait, unconfirmed
 
 State = Literal["up", "suspect", "down", "left", "unknown"]
 _STATES: dict[int, State] = {1: "up", 2: "suspect", 3: "down", 4: "left"}
@@ -85,11 +85,16 @@ def _read(
     question = Question(timeout, agent)
 
     def attempt() -> Steps[tuple[_api.Proto, bool]]:
-        doubt = doubt_in((yield from question.ask("Status")))
+        status = yield from question.ask("Status")
+        doubt = doubt_in(status)
         if doubt is Doubt.STRAY:
             warn(f"the agent at {question.address} {doubt}")
         elif doubt:
-            raise Unavailable(f"the agent at {question.address} {doubt}")
+            raise Unavailable(unconfirmed(status) or f"the agent at {question.address} {doubt}")
+        elif method == "Jobs":
+            # An agent needs a few seconds to notice that it is cut off. A read of any value takes a round
+            # of all members, and so shows that the agent has missed no change of a job.
+            yield from question.ask("Values", {"topic": "jobs", "sizes_only": True})
         return (yield from question.ask(method, fields)), doubt is not None
 
     return (yield from question.repeat(method, attempt))

@@ -88,6 +88,9 @@ class Wait:
         if status is None:
             return _api.unresponsive(self.address)
 
+        if problem := unconfirmed(status):
+            return problem
+
         match self.awaited:
             case Awaited.ROOM:
                 return _cause_of_publishing(status, ALONE, UNCONFIRMED)
@@ -112,6 +115,20 @@ class Wait:
 
         is_for_members = self.awaited in (Awaited.CURRENT, Awaited.MEMBERS)
         return _obstacle(status) or _no_answer(names) or (SLOW_MEMBER if is_for_members else None)
+
+
+def unconfirmed(status: _api.Proto) -> str | None:
+    """Explains the wait of an agent, or of the member of an observer, for new addresses of `--join`."""
+    if status.view == 0 or not status.unanswered:
+        return None
+
+    member = status.through or status.node
+    return (
+        f"{member} has always been alone in its group, and its new --join has no answer from "
+        f"{_first_names(status.unanswered)}, so it grants no locks and sends no messages. "
+        "Start the agent there with the same key, or repair the network. "
+        f"Only if there is no other group, confirm this one on {member}: roundelay init"
+    )
 
 
 def excess_audience(address: str, nodes: int, limit: float) -> Steps[str | None]:
@@ -156,7 +173,7 @@ def _obstacle(status: _api.Proto) -> str | None:
     if status.view == 0:
         return f"the agent is not in a group yet; {_way_in(status)}"
     if status.quorum:
-        return None
+        return unconfirmed(status)
 
     unheard = _missing_members(status)
     names = f" (no answer from {_first_names(unheard)})" if unheard else ""

@@ -5,6 +5,7 @@ use crate::{
     fleet::{Setup, connect},
     secs,
 };
+use roundelay_client::ErrorKind;
 
 #[test]
 fn only_the_majority_grants_locks_and_orders_messages() {
@@ -65,6 +66,23 @@ fn late_goodbye_does_not_shut_out_the_restarted_agent() {
 
             fleet.wait(secs(40));
             assert!(fleet.doctor(1).unwrap().is_empty());
+        });
+    }
+}
+
+/// An agent needs about three seconds to notice that it is cut off.
+#[test]
+fn agent_that_was_just_cut_off_lists_no_jobs() {
+    for asks_observer in [false, true] {
+        on_fleet(observed(), |fleet| {
+            let member = fleet.member_of(OBSERVER);
+            let at = if asks_observer { OBSERVER } else { member };
+            fleet.cut_off(&[member, OBSERVER]);
+
+            let error = fleet.call(at, async |client| client.jobs().await.unwrap_err());
+            assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
+
+            fleet.call((member + 1) % 3, async |client| client.jobs().await.unwrap());
         });
     }
 }

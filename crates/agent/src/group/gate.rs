@@ -157,6 +157,9 @@ impl GroupState {
     pub(crate) fn refusal(&self, doubt: Doubt) -> Status {
         match doubt.reason {
             Reason::Stray if let Some(problem) = self.stray.problem() => stray::refusal(problem),
+            Reason::Searching if let Some(problem) = self.init.unconfirmed() => {
+                unavailable(problem)
+            }
             Reason::Clock => refused(Code::FailedPrecondition, to_api(doubt.reason)),
             Reason::NoMajority => unavailable("the agent cannot reach a majority of the group"),
             reason => unavailable(to_api(reason)),

@@ -2,18 +2,26 @@
 //!
 //! An empty disk does not tell a new machine from one that has lost its data, and silence does not tell a missing group
 //! from an unreachable one. Only the operator knows. Until then the node runs, so that a former group can find it.
+//!
+//! For the same reason, `init` confirms a group of one whose new `--join` does not answer (V13).
 
 use super::stray::refusal;
-use roundelay::{Group, Node, Time, core::bootstrap::StartError};
+use crate::systemd;
+use roundelay::{Group, Node, Standing, Time, core::bootstrap::StartError};
 use roundelay_agent_core::readiness::DISCOVERY_TIME;
-use roundelay_client::api::{invalid, obstacle::INIT_REMEDY, unavailable, unknown, v1};
+use roundelay_client::api::{
+    invalid,
+    obstacle::{INIT_REMEDY, describe_unconfirmed},
+    unavailable, unknown, v1,
+};
+use roundelay_program::output::Output;
 use std::sync::OnceLock;
 use tokio::time::sleep;
 use tonic::Status;
 
 pub(crate) struct InitGate {
     node: Node,
-    /// Whether the agent has started without a group and without `--join`, and creates none by itself.
+    /// Whether the agent has started without a group and without another machine in `--join`, and creates none by itself.
     needs_init: bool,
     /// The number of the view that `init` has created.
     created: OnceLock<u64>,
@@ -31,17 +39,53 @@ impl InitGate {
 
     /// The error for a client, while the agent waits.
     pub(crate) async fn obstacle(&self) -> Option<Status> {
-        let is_awaited = self.is_awaited().await;
-        is_awaited.then(|| unavailable(format!("the agent is not in a group yet; {INIT_REMEDY}")))
+        if self.is_awaited().await {
+            return Some(unavailable(format!("the agent is not in a group yet; {INIT_REMEDY}")));
+        }
+        self.unconfirmed().map(unavailable)
+    }
+
+    /// The reason why the agent grants nothing, while it waits for new addresses of `--join`.
+    pub(crate) fn unconfirmed(&self) -> Option<String> {
+        let unanswered = self.node.unanswered_joins();
+        Some(describe_unconfirmed(self.node.name().as_str(), &unanswered)?.text)
+    }
+
+    /// Waits until those addresses have missed their first chance to answer, and returns that reason.
+    pub(crate) async fn until_unconfirmed(&self) -> String {
+        loop {
+            self.node.wait_standing(|standing| *standing == Standing::Unconfirmed).await;
+            if let Some(problem) = self.unconfirmed() {
+                return problem;
+            }
+            // A node that has stopped keeps its standing.
+            sleep(DISCOVERY_TIME).await;
+        }
+    }
+
+    /// Reports that wait and its end to the log and the service manager.
+    pub(crate) async fn report(&self, output: &Output) {
+        let problem = self.until_unconfirmed().await;
+        systemd::set_status(&problem);
+        output.error(problem).await;
+
+        let standing = self.node.wait_standing(|it| *it != Standing::Unconfirmed).await;
+        if standing == Standing::Clear {
+            systemd::set_status("in the group");
+            output.line("the agent no longer waits for --join, and grants locks").await;
+        }
     }
 
     pub(crate) fn created_view(&self) -> Option<u64> {
         self.created.get().copied()
     }
 
-    /// Creates a group with this agent as its only member.
+    /// Creates a group with this agent as its only member, or confirms the one that it has.
     pub(crate) async fn create(&self, fence_above: u64) -> Result<v1::InitResponse, Status> {
         check_fence(fence_above)?;
+        if !self.node.unanswered_joins().is_empty() {
+            return self.confirm(fence_above).await;
+        }
 
         // A script may run `init` after each installation. The former group of a reinstalled machine has to come first.
         if self.is_awaited().await {
@@ -57,6 +101,19 @@ impl InitGate {
             // The former group, or another `init`, has overtaken this one.
             Err(_) => Err(self.has_group()),
         }
+    }
+
+    /// The answer has the view 0, because no group is created.
+    async fn confirm(&self, fence_above: u64) -> Result<v1::InitResponse, Status> {
+        if fence_above > 0 {
+            return Err(refusal(format!(
+                "{} already has a group, and --fence-above works only for a new one; nothing has changed",
+                self.node.name()
+            )));
+        }
+
+        let is_confirmed = self.node.confirm_group().await;
+        if is_confirmed { Ok(v1::InitResponse { view: 0 }) } else { Err(self.has_group()) }
     }
 
     async fn check(&self) -> Result<(), Status> {

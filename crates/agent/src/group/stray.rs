@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{join_list::JoinList, systemd};
 use roundelay::{Node, Standing, core::stray::Contact};
-use roundelay_client::api::{refused, v1};
+use roundelay_client::api::{obstacle::describe_unconfirmed, refused, v1};
 use roundelay_program::output::{OtherGroup, Output};
 use std::time::Duration;
 use tokio::{sync::watch, time::sleep};
@@ -98,6 +98,11 @@ impl StrayGate {
             )));
         }
         let Some(mut other) = other else {
+            let unanswered = self.node.unanswered_joins();
+            if let Some(problem) = describe_unconfirmed(self.node.name().as_str(), &unanswered) {
+                return Err(refusal(problem.text));
+            }
+
             return Err(refusal(format!(
                 "{} keeps its group, because its --join does not lead to another one; run this \
                  command only where `roundelay status` asks for it",

@@ -165,6 +165,7 @@ fn situation(status: &StatusResponse) -> StatusResponse {
         changing: status.changing,
         waiting_for: status.waiting_for.clone(),
         joins_other: status.joins_other.clone(),
+        unanswered: status.unanswered.clone(),
         draining: status.draining.as_ref().map(|_| <_>::default()),
         missing,
         ..<_>::default()

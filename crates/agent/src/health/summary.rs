@@ -4,7 +4,7 @@ use super::finding::{Check, is_problem};
 use roundelay_client::{
     api::{
         majority::needed,
-        obstacle::{missing, obstacle},
+        obstacle::{missing, obstacle, unconfirmed},
         v1::{Finding, Member, Reason, Severity, StatusResponse},
     },
     description::Description,
@@ -128,6 +128,8 @@ fn outage(status: &StatusResponse) -> Option<String> {
 
     Some(if status.joins_other.is_some() {
         "In a different group than --join leads to".into()
+    } else if unconfirmed(status).is_some() {
+        format!("Waiting for an answer from {}", first_names(&status.unanswered))
     } else if status.view == 0 && status.waiting_for.is_empty() {
         "Not in a group at the moment".into()
     } else if status.view == 0 {
@@ -148,10 +150,12 @@ fn outage(status: &StatusResponse) -> Option<String> {
     })
 }
 
-/// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
+/// Explains why the agent, or the member of an observer, grants nothing, if it is a stray or may be one.
 pub(super) fn stray_problem(status: &StatusResponse) -> Option<Description> {
+    let Some(other) = status.joins_other.clone() else { return unconfirmed(status) };
+
     let stray = if status.through.is_empty() { &status.node } else { &status.through };
-    Some(OtherGroup::from(status.joins_other.clone()?).stops(stray))
+    Some(OtherGroup::from(other).stops(stray))
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use super::{exit::Exit, reload::Reload};
 use crate::{group::GroupState, join_list::JoinList, state::AgentState, systemd};
-use futures_util::{FutureExt as _, future::OptionFuture};
+use futures_util::{
+    FutureExt as _,
+    future::{OptionFuture, join},
+};
 use roundelay::{
     Delivered, Deliveries, Event, Events, Installed, MemberState, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
@@ -201,7 +204,7 @@ impl Daemon<'_> {
             ran = self.run(events, Shutdown::new()) => return ran,
             () = until => {}
             Some(()) = OptionFuture::from(list_changed) => self.exit = Some(Exit::ListChanged),
-            () = group.stray.report(output) => {}
+            _ = join(group.stray.report(output), group.init.report(output)) => {}
         }
         Ok(())
     }
@@ -290,7 +293,9 @@ impl Daemon<'_> {
             format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
         });
         self.monitor.book.retain_for(view);
-        systemd::set_status(self.state.group.stray.problem().as_ref().unwrap_or(&shown));
+        let group = &self.state.group;
+        let problem = group.stray.problem().or_else(|| group.init.unconfirmed());
+        systemd::set_status(problem.as_ref().unwrap_or(&shown));
 
         let before = self.monitor.show_view(view, shown).await;
         if before.is_none() && self.fence_above > 0 {

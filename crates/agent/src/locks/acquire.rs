@@ -18,9 +18,12 @@ use roundelay::{
     holds::HoldId,
     jobs::{JobError, Running, Skip, Turn},
 };
-use roundelay_agent_core::{readiness::Need, session::Loss};
+use roundelay_agent_core::{
+    readiness::{Need, Reason},
+    session::Loss,
+};
 use roundelay_client::api::{
-    grace::STOP_GRACE, invalid, jobs::job_name, refused, unavailable, unknown, v1,
+    grace::STOP_GRACE, invalid, jobs::job_name, obstacle::SEARCH, refused, unavailable, unknown, v1,
 };
 use roundelay_program::output::describe_holders;
 use std::{
@@ -443,7 +446,12 @@ impl Acquirer {
         loop {
             if self.node.view().is_some() && !self.group.has(Need::Grant) {
                 call.announce_delay(limit + 2 * lease);
-                self.group.admit_to_lock().await?;
+                tokio::select! {
+                    biased;
+                    admitted = self.group.admit_to_lock() => admitted?,
+                    // All other waits for a grant end by themselves.
+                    problem = self.group.init.until_unconfirmed() => return Err(unavailable(problem)),
+                }
             }
 
             let asked = Instant::now();
@@ -535,7 +543,10 @@ impl Acquirer {
             return obstacle;
         }
 
-        unavailable(if self.group.has(Need::Vote) {
+        let doubt = self.group.check(Need::Grant).err();
+        unavailable(if doubt.is_some_and(|doubt| doubt.reason == Reason::Searching) {
+            SEARCH
+        } else if self.group.has(Need::Vote) {
             "the group is changing, so the agent does not know yet whether the lock is free; \
              if this lasts, run `roundelay doctor`"
         } else {

@@ -474,13 +474,16 @@ pub(crate) struct Force {
 
 #[derive(Args)]
 #[command(after_help = "\
-An agent that listens beyond loopback, knows no group and has no --join waits for this command. Run it only if the group \
-does not exist yet, and never at every start: after the loss of a disk, it could create a second group that grants the \
-same locks. Agents with a file of machines or a DNS name need no `init`, and neither does one on loopback.
+An agent that listens beyond loopback, knows no group and has no other machine in --join waits for this command. Run it only \
+if the group does not exist yet, and never at every start: after the loss of a disk, it could create a second group that \
+grants the same locks. Agents that list each other in a file or a DNS name need no `init`, and neither does one on loopback.
 
-The command waits for an agent that is still starting. It changes nothing if the agent knows a group.
+An agent that has always been alone in its group waits until a new address in --join has answered. If there is no other \
+group, this command confirms the agent's own. It changes nothing at any other agent that knows a group.
 
-Exit codes: 0 created; 1 refused, as when it is repeated; 3 no agent; 4 timeout.
+The command waits for an agent that is still starting.
+
+Exit codes: 0 created or confirmed; 1 refused, as when it is repeated; 3 no agent; 4 timeout.
 
 Examples:
   roundelay init

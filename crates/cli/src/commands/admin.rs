@@ -58,7 +58,7 @@ pub(super) async fn members(Members { all, display, .. }: Members) -> anyhow::Re
 
 /// Shows one lock, or all of them, which it reads page by page.
 pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<ExitCode> {
-    show(&display, Scope::Group, async |agent| {
+    show(&display, Scope::Locks, async |agent| {
         let mut calls = agent.calls.clone();
         let lock = name.as_ref().map(LockName::to_string);
         let mut locks = Vec::<LockLine>::new();

@@ -1,4 +1,4 @@
-//! `roundelay init`: creates a new group at an agent that waits for that.
+//! `roundelay init`: creates a new group, or confirms a group of one, at an agent that waits for that.
 
 use super::calls::{limited_call, response, with_link};
 use crate::args::client::Init;
@@ -16,9 +16,11 @@ pub(super) async fn run(Init { fence_above, call }: Init) -> anyhow::Result<Exit
         let reply = limited_call(agent, Box::pin(agent.calls.clone().init(request))).await?;
         let v1::InitResponse { view } = response(agent, reply)?;
 
-        output
-            .note(format!("created a new group (view {view}); other agents join it with --join"))
-            .await;
+        let effect = match view {
+            0 => "confirmed the group of this agent".into(),
+            _ => format!("created a new group (view {view})"),
+        };
+        output.note(format!("{effect}; other agents join it with --join")).await;
         if has_rounded_fences(view) {
             output.stderr_line(ROUNDED_FENCES).await;
         }

@@ -38,7 +38,7 @@ pub(super) async fn run(
         .await;
     }
 
-    show(&display, Scope::Group, async |agent| {
+    show(&display, Scope::Jobs, async |agent| {
         let jobs = list(agent, &name).await?;
         let is_found = name.is_empty() || display.watch || !jobs.is_empty();
         anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");

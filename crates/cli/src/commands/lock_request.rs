@@ -12,7 +12,10 @@ use crate::{
 };
 use roundelay_agent::health::{embargo, lease_wait, short_ttl};
 use roundelay_client::{
-    api::{obstacle::obstacle, v1},
+    api::{
+        obstacle::{obstacle, search},
+        v1,
+    },
     connection::Agent,
     locking::{NotRun, Options, Refused, Request, Waiter},
     waits::{LOCK, is_enclosing_lock},
@@ -116,8 +119,9 @@ impl Waiter for Explainer {
 impl Explainer {
     /// Says why a working group does not grant the lock yet.
     async fn ordinary_reason(&self, agent: &Agent) -> Option<String> {
-        if let Some(embargo) = embargo(&status(agent).await.ok()?) {
-            return Some(embargo);
+        let status = status(agent).await.ok()?;
+        if let Some(wait) = embargo(&status).or_else(|| search(&status).map(Into::into)) {
+            return Some(wait);
         }
         if let Some(holders) = self.holders(agent).await {
             return Some(holders);

@@ -11,17 +11,21 @@ use crate::{
 use roundelay_agent::health::embargo;
 use roundelay_client::{
     api::{
+        obstacle::unconfirmed,
         readiness::Subject,
         v1::{self, Reason},
     },
     connection::Agent,
-    doubt::{Warning, doubt_of, settle},
+    doubt::{NOT_CONFIRMED, Warning, doubt_of, is_up_to_date, refusal, settle},
     link::{Link, Patience, Policy},
     waits::Awaited,
 };
 use roundelay_program::output::{Output, escape};
-use std::process::ExitCode;
-use tokio::time::sleep;
+use std::{process::ExitCode, time::Duration};
+use tokio::time::{Instant, sleep};
+
+/// How long a report waits for the members to confirm it. The last known state is more useful than a long wait.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a report is about.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,8 +34,17 @@ pub(super) enum Scope {
     Status,
     /// The nodes as the agent sees them.
     Members,
-    /// The state that the group agrees on. An agent may not have it, or have an old one.
-    Group,
+    /// The locks of the group. The agent asks all members for them, and names the silent ones.
+    Locks,
+    /// The jobs of the group. The agent reads its own copy.
+    Jobs,
+}
+
+impl Scope {
+    /// Whether the group agrees on this state. An agent may not have it, or have an old one.
+    fn is_shared(self) -> bool {
+        matches!(self, Self::Locks | Self::Jobs)
+    }
 }
 
 pub(super) async fn show(
@@ -66,11 +79,15 @@ struct Printer<'a, F> {
 impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
     /// Fails if the agent cannot know that the report is current.
     async fn print_once(&mut self, link: &mut Link) -> anyhow::Result<()> {
-        let doubt = match self.scope {
-            Scope::Group => doubt_of(&settle(link, link.patience()).await?, Subject::Group),
-            Scope::Status | Scope::Members => None,
-        };
+        let doubt = if self.scope.is_shared() { settled_doubt(link).await? } else { None };
         self.warn(&link.agent).await?;
+
+        let left = link.patience().deadline().map_or(Duration::MAX, |limit| limit - Instant::now());
+        let may_lag =
+            doubt.is_none() && self.may_lag(&link.agent, ROUND_TIMEOUT.min(left / 2)).await;
+        if may_lag {
+            self.note_problem(Some(NOT_CONFIRMED.into())).await;
+        }
 
         // The agent may refuse with a more exact reason than the doubt, if there is time for that.
         if let Some(doubt) = doubt.filter(|doubt| doubt.lacks_state()) {
@@ -80,7 +97,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 
         // The last known state helps the operator to recover the group.
         if !doubt.is_some_and(Reason::lacks_state) {
-            self.output.report(self.listing(answer, doubt.is_some())).await;
+            self.output.report(self.listing(answer, doubt.is_some() || may_lag)).await;
         }
 
         // The advice needs probes, which could use up a time limit.
@@ -125,14 +142,25 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 
     /// Returns the doubt about the state of the group, and warns when it changes.
     async fn check(&mut self, link: &mut Link) -> anyhow::Result<Option<Reason>> {
-        if self.scope != Scope::Group {
+        if !self.scope.is_shared() {
             return Ok(None);
         }
 
         let status = link.status().await?;
-        let doubt = doubt_of(&status, Subject::Group);
-        self.note_problem(stray_problem(status).or(doubt.map(|doubt| doubt.to_string()))).await;
-        Ok(doubt)
+        let Some(doubt) = doubt_of(&status, Subject::Group) else {
+            let may_lag = self.may_lag(&link.agent, ROUND_TIMEOUT).await;
+            self.note_problem(may_lag.then(|| NOT_CONFIRMED.into())).await;
+            return Ok(may_lag.then_some(Reason::Behind));
+        };
+
+        let reason = refusal(&status, doubt).to_string();
+        self.note_problem(stray_problem(status).or(Some(reason))).await;
+        Ok(Some(doubt))
+    }
+
+    /// Whether the agent may have missed a change, although it has no doubt itself.
+    async fn may_lag(&self, agent: &Agent, limit: Duration) -> bool {
+        self.scope == Scope::Jobs && !is_up_to_date(agent, limit).await
     }
 
     async fn print_change(&mut self, listing: Listing) {
@@ -143,8 +171,10 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 
     fn listing(&self, answer: Answer, has_doubt: bool) -> Listing {
         // The text for people lacks the field, so a doubt is no reason to print it again.
-        let has_field = self.scope == Scope::Group && !self.output.is_human();
-        Listing { answer, may_be_old: has_field.then_some(has_doubt) }
+        if self.scope.is_shared() && !self.output.is_human() {
+            return Listing::of_group(answer, has_doubt);
+        }
+        Listing { answer, may_be_old: None }
     }
 
     /// Prints what would make the report misleading. The status says that itself.
@@ -155,7 +185,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         let status = calls::status(agent).await?;
 
         // The commands that wait for a new group are not listed yet.
-        if self.scope == Scope::Group
+        if self.scope.is_shared()
             && self.output.is_human()
             && let Some(embargo) = embargo(&status)
         {
@@ -172,6 +202,15 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
         if let Some(line) = self.warning.update(problem) {
             self.output.stderr_line(line).await;
         }
+    }
+}
+
+/// Waits briefly for the agent to find its group, and returns its doubt. Fails if only the operator may end the search.
+async fn settled_doubt(link: &mut Link) -> anyhow::Result<Option<Reason>> {
+    let status = settle(link, link.patience()).await?;
+    match doubt_of(&status, Subject::Group) {
+        Some(doubt) if unconfirmed(&status).is_some() => Err(refusal(&status, doubt)),
+        doubt => Ok(doubt),
     }
 }
 

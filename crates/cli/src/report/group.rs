@@ -1,7 +1,10 @@
 //! The reports about an agent and its group.
 
 use super::{HoldsLine, Promotion, Role, first_names};
-use roundelay_client::api::{obstacle::INIT_REMEDY, v1};
+use roundelay_client::api::{
+    obstacle::{INIT_REMEDY, unconfirmed},
+    v1,
+};
 use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, bytes_text, escape, lasting};
 use serde::Serialize;
 
@@ -34,6 +37,9 @@ pub(crate) struct AgentStatus {
     /// Whether the agent waits for `roundelay init`, or for its former group.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_init: bool,
+    /// Why the agent waits for new addresses of `--join`, if it does.
+    #[serde(skip)]
+    pub(crate) unconfirmed: Option<String>,
     /// Nodes that do not respond.
     pub(crate) missing: Vec<MissingLine>,
     /// Members whose full disks make the group refuse ordered messages.
@@ -135,6 +141,7 @@ impl From<v1::MissingMember> for MissingLine {
 
 impl From<v1::StatusResponse> for AgentStatus {
     fn from(status: v1::StatusResponse) -> Self {
+        let unconfirmed = unconfirmed(&status).map(|problem| problem.text);
         let wait =
             |wait: v1::OrderWait| WaitLine { member: wait.member, waited_ms: Some(wait.waited_ms) };
         let role = match status.view {
@@ -147,6 +154,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             role,
             promotion: Promotion::from_api(status.promotion()),
             unfit: status.unfit.map(UnfitLine::from),
+            unconfirmed,
             size: Some(status.size).filter(|size| *size > 0),
             node: status.node,
             listen: status.listen,
@@ -195,6 +203,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     }
     lines.extend(status.history.map(|it| it.describe(status.through.as_deref())));
     lines.extend(status.stray_problem());
+    lines.extend(status.unconfirmed.as_deref().map(escape));
     lines.extend(status.strays.iter().map(|stray| stray.calls().text));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
     lines.extend((status.holds.count > 0).then(|| status.holds.describe()));

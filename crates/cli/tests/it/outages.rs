@@ -40,6 +40,21 @@ fn table_holds_on_an_observer() {
     Walk::new(OBSERVER).run();
 }
 
+/// The agent needs about three seconds to notice that the others are silent.
+#[test]
+fn answer_right_after_a_partition_may_be_old() {
+    let group = Group::listed(3, FLAGS);
+    for line in ["locks", "jobs"] {
+        group.wait_output(MEMBER, &format!("{line} --output json"), r#""may_be_old":false"#);
+    }
+
+    (0..MEMBER).for_each(|index| group[index].signal("STOP"));
+    let reads = ["locks", "jobs", "top --once"];
+    for mut read in reads.map(|line| group.spawn(MEMBER, &format!("{line} --output json"))) {
+        read.wait("an old list", |list| list["may_be_old"] == true);
+    }
+}
+
 #[test]
 fn agent_that_dies_before_its_first_answer_counts_as_absent() {
     let dir = Dir::new();

@@ -107,6 +107,14 @@ fn stray_stops_its_command_and_remembers_the_other_group() {
     let mut group = Group::new(2);
     (0..2).for_each(|index| run_alone(&mut group, index, ""));
     start_with_join(&mut group, 1, &[0]);
+    for line in ["status", "locks --timeout 2s", "lock nightly --try -- true"] {
+        let ended = group.run(1, line);
+        assert_contains(
+            &(ended.stdout + &ended.stderr),
+            "confirm this one on web2: roundelay init",
+        );
+    }
+    group.run(1, "init").prints(0, "confirmed the group");
     let mut holder = group.hold(1, "nightly");
 
     group.start(0, DATA);
@@ -147,6 +155,7 @@ fn of_two_agents_that_list_each_other_the_first_continues() {
     let mut group = Group::new(2);
     (0..2).for_each(|index| run_alone(&mut group, index, ""));
     start_with_join(&mut group, 0, &[1]);
+    group.ok(0, "init");
     let mut holder = group.hold(0, "nightly");
 
     start_with_join(&mut group, 1, &[0]);

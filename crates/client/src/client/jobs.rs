@@ -6,12 +6,16 @@ use crate::{
     api::{jobs::default_zone, readiness::Subject, v1},
     calls::ask,
     connection::Misconfigured,
-    doubt::{doubt_of, settle},
-    link::{Link, Policy},
+    doubt::{NOT_CONFIRMED, doubt_of, is_up_to_date, refusal, settle},
+    explanation::Postponed,
+    link::{Link, Policy, Retry},
     locking::NotRun,
 };
 use futures_util::future::BoxFuture;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// How long a read waits for all members. That is enough for the group to remove a silent one.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Says when a job is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -214,7 +218,15 @@ async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
 async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
     let status = settle(link, link.patience()).await?;
     if let Some(doubt) = doubt_of(&status, Subject::Group) {
-        anyhow::bail!(doubt);
+        return Err(refusal(&status, doubt));
+    }
+
+    if !is_up_to_date(&link.agent, ROUND_TIMEOUT).await {
+        let status = link.status().await?;
+        return Err(match doubt_of(&status, Subject::Group) {
+            Some(doubt) => refusal(&status, doubt),
+            None => Retry::WithinLimit.mark(Postponed(NOT_CONFIRMED.into()).into()),
+        });
     }
 
     let request = v1::JobsRequest { name: name.into(), call: None };

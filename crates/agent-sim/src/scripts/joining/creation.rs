@@ -2,7 +2,7 @@
 
 use crate::{
     dice::Dice,
-    fleet::{DNS_NAME, Fleet, List, Setup, calls},
+    fleet::{DNS_NAME, Fleet, List, Setup, calls, http_get},
     scripts::{before_start, on_fleet, with_trace},
     secs,
 };
@@ -59,22 +59,175 @@ fn lock_with_a_time_limit_names_init() {
 fn only_machine_of_a_file_waits_for_its_former_group() {
     before_start(by_addresses(true), |fleet| {
         fleet.start_with_own_line(0);
-        fleet.lock(0, "ready");
+        fleet.init(0, 0).unwrap();
         fleet.start_all(&[1, 2]);
         let fence = fleet.lock(1, "x");
         fleet.erase(0);
         fleet.wait(secs(60));
 
-        // The request comes before the group has found the machine.
         fleet.cut_off(&[0]);
         fleet.start_with_own_line(0);
-        let early = fleet.wait_for_lock(0, "x");
-        fleet.wait(secs(1));
-        assert!(early.is_running());
-        fleet.end(&early);
+        assert!(!grants(fleet, 0));
+        assert!(fleet.doctor(0).unwrap()[0].ends_with("roundelay init"));
 
         fleet.heal();
         assert!(fleet.lock(0, "x") > fence);
+    });
+}
+
+#[test]
+fn only_machine_in_dns_waits_for_init_unless_it_is_a_founder() {
+    for (flags, is_founder) in [(&[][..], false), (&["--founders=n0"], true)] {
+        before_start(by_addresses(true), |fleet| {
+            fleet.set_dns("one.test", &["10.0.0.1"]);
+            fleet.start_with_list(0, &[&["--join=dns:one.test", "--expect=1"], flags].concat());
+            assert_eq!(grants(fleet, 0), is_founder);
+
+            assert_eq!(fleet.init(0, 0).is_err(), is_founder);
+            assert!(grants(fleet, 0));
+        });
+    }
+}
+
+#[test]
+fn first_lock_of_a_new_agent_says_why_it_waits() {
+    before_start(by_addresses(true), |fleet| {
+        fleet.set_dns("one.test", &["10.0.0.1"]);
+        fleet.start_with_list(0, &["--join=dns:one.test", "--expect=1", "--founders=n0"]);
+        assert!(fleet.run_until(secs(2), |fleet| fleet.has_printed(0, "in the group")));
+
+        let error = fleet.call(0, async |client| {
+            client.with_timeout(secs(1)).lock("x").await.unwrap_err().to_string()
+        });
+        assert!(error.contains("the agent has just started"), "{error}");
+    });
+}
+
+/// Lets a machine create a group of its own, and stops it.
+fn run_alone(fleet: &mut Fleet, at: usize) {
+    fleet.start_without_list(at);
+    fleet.init(at, 0).unwrap();
+    fleet.lock(at, "ready");
+    fleet.stop(&[at]);
+}
+
+#[test]
+fn group_of_one_waits_for_its_new_join_address() {
+    const REMEDY: &str = "Only if there is no other group, confirm this one on n1: roundelay init";
+
+    before_start(by_addresses(true), |fleet| {
+        run_alone(fleet, 1);
+        fleet.start_without_list(0);
+        fleet.init(0, 0).unwrap();
+        fleet.cut_off(&[1]);
+
+        // A restart does not make the address an old one.
+        for _ in 0..2 {
+            fleet.stop(&[1]);
+            fleet.start_with_list(1, &["--join=n0"]);
+            assert!(!grants(fleet, 1));
+        }
+
+        let errors = fleet.call(1, async |client| {
+            let limited = client.with_timeout(secs(5));
+            [
+                client.with_timeout(secs(0)).lock("x").await.unwrap_err(),
+                limited.lock("x").await.unwrap_err(),
+                limited.send("text").await.unwrap_err(),
+                limited.publish("news", "text").await.unwrap_err(),
+                limited.get("workers").await.unwrap_err(),
+                client.jobs().await.unwrap_err(),
+            ]
+        });
+        for error in errors.map(|error| error.to_string()) {
+            assert!(error.contains("n0:7464") && error.contains(REMEDY), "{error}");
+        }
+        assert!(fleet.has_printed(1, REMEDY));
+        assert!(fleet.doctor(1).unwrap()[0].ends_with(REMEDY));
+        assert!(fleet.run(1, http_get("/readyz")).contains(REMEDY));
+        assert!(fleet.join_other_group(1).unwrap_err().contains(REMEDY));
+
+        fleet.heal();
+        assert!(fleet.run_until(secs(20), |fleet| fleet.has_printed(1, "roundelay join")));
+        assert!(fleet.init(1, 0).is_err());
+        assert!(!grants(fleet, 1));
+    });
+}
+
+#[test]
+fn init_confirms_a_group_for_its_present_join_addresses() {
+    before_start(by_addresses(true), |fleet| {
+        run_alone(fleet, 0);
+        fleet.start_with_list(0, &["--join=n1"]);
+        assert!(fleet.init(0, 1 << 50).unwrap_err().contains("--fence-above"));
+        assert!(!grants(fleet, 0));
+        fleet.init(0, 0).unwrap();
+        assert!(grants(fleet, 0));
+
+        for (list, is_confirmed) in [("--join=n1", true), ("--join=n1,n2", false)] {
+            fleet.stop(&[0]);
+            fleet.start_with_list(0, &[list]);
+            assert_eq!(grants(fleet, 0), is_confirmed);
+        }
+    });
+}
+
+#[test]
+fn init_does_not_overtake_the_answer_of_a_join_address() {
+    before_start(by_addresses(true), |fleet| {
+        run_alone(fleet, 1);
+        fleet.start_without_list(0);
+        fleet.init(0, 0).unwrap();
+        fleet.slow_down_dns(secs(1));
+
+        fleet.start_with_list(1, &["--join=n0"]);
+        assert!(fleet.init(1, 0).unwrap_err().contains("already knows a group"));
+    });
+}
+
+#[test]
+fn group_of_one_continues_once_its_new_join_addresses_have_answered() {
+    // n1 joins the group, observes it, or waits for another one.
+    for flags in [&["--join=n0"][..], &["--join=n0", "--observer"], &["--join=n2"]] {
+        before_start(by_addresses(true), |fleet| {
+            run_alone(fleet, 0);
+            // The first address leads to n0 itself.
+            fleet.start_with_list(0, &["--join=n0,n1"]);
+            assert!(!grants(fleet, 0));
+
+            fleet.start_with_list(1, flags);
+            assert!(grants(fleet, 0));
+        });
+    }
+}
+
+#[test]
+fn new_join_address_halts_no_last_survivor_and_no_restored_machine() {
+    let outlive = |fleet: &mut Fleet| [0, 2].into_iter().for_each(|at| fleet.stop(&[at]));
+
+    for leave_alone in [outlive, restore] {
+        on_fleet(by_addresses(true), |fleet| {
+            leave_alone(fleet);
+            fleet.stop(&[1]);
+
+            fleet.start_with_list(1, &["--join=10.0.0.99"]);
+            assert!(grants(fleet, 1));
+        });
+    }
+}
+
+#[test]
+fn directory_of_an_earlier_release_takes_its_present_join_as_the_original_one() {
+    before_start(by_addresses(true), |fleet| {
+        run_alone(fleet, 0);
+        fleet.write_data(0, "addresses.txt", "");
+
+        for (list, is_original) in [("--join=n1", true), ("--join=n2", false), ("--join=n1", true)]
+        {
+            fleet.stop(&[0]);
+            fleet.start_with_list(0, &[list]);
+            assert_eq!(grants(fleet, 0), is_original);
+        }
     });
 }
 

@@ -90,7 +90,7 @@ Examples:
 The agent runs until Ctrl-C, SIGTERM or `roundelay leave`. Other commands on this machine use it without a key, and \
 http://127.0.0.1:7464/ shows the group in a browser.
 
-On a network, the agents share a key from `roundelay key generate`. An agent without --join waits there until `roundelay init` \
+On a network, the agents share a key from `roundelay key generate`. An agent without another machine in --join waits there until `roundelay init` \
 creates a group, or its former group finds it. With a \
 file, the group starts when all of its machines are running. A DNS name that resolves to all agents can replace the file:
   roundelay agent --group-key group.key --listen 0.0.0.0 \\
