@@ -1,4 +1,4 @@
-//! The view change protocol, with which the members agree on the next view (rules V1 to V15, and W1 to W5).
+//! The view change protocol, with which the members agree on the next view (rules V1 to V17, and W1 to W5).
 //!
 //! The end of view *k* is decided by one instance of Paxos (Lamport 2001) among the members of *k*.
 //! A proposer sends `Prepare`. Each member that promises is *wedged*: its lock and total order are
@@ -14,13 +14,14 @@
 //!
 //! 1. `machine` routes the inputs, and `installing` and `former` change the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
-//!    above the next. `outside` and `witness` have the steps of a node that is not a member, and `unfit` those about
-//!    unfit members.
+//!    above the next. `outside` and `witness` have the steps of a node that is not a member, `unfit` those about
+//!    unfit members, and `completeness` those about members that may lack data.
 //! 3. `next_view`, `paxos`, `connectivity`, `suspects`, `pace`, `joiners`, `validity` and `invariants` have no
 //!    effects.
 
 mod acceptor;
 mod attachment;
+mod completeness;
 mod connectivity;
 mod former;
 mod installing;
@@ -46,8 +47,9 @@ mod validity;
 mod witness;
 
 pub(crate) use attachment::Attachment;
+pub use completeness::Completeness;
 pub use state::ViewChange;
 pub use types::{
-    Body, Claim, Command, Condition, Config, Event, ForceError, JoinRefusal, Message, Report,
-    Status, Timer,
+    Body, Claim, Command, Condition, Config, Event, Flags, ForceError, JoinRefusal, Message,
+    Report, Status, Timer,
 };

@@ -7,6 +7,7 @@
 //! Real nodes, the simulator and the model checker all run a [`Stack`].
 
 mod blocks;
+mod completeness;
 mod fitness;
 mod group;
 mod lateness;
@@ -19,7 +20,6 @@ mod simulated;
 pub(crate) mod tests;
 mod types;
 mod values;
-mod witness;
 
 pub use progress::Progress;
 pub use recovery::LastView;
@@ -396,17 +396,10 @@ impl Protocol for Stack {
             Input::Appended(_) => {}
         }
 
-        while let Some(group) = &mut self.group
-            && group.has_events()
-        {
-            let has_left = group.on_events(cx);
-            if has_left {
-                self.finish_leave(cx);
-            }
-            self.update_rest(cx);
-            self.update_role(cx);
-            self.inform_member(cx);
-            self.show_view_to_values(cx);
+        self.handle_events(cx);
+        if self.group.as_ref().is_some_and(|group| !group.change.machine.is_complete()) {
+            self.fetch_missing_data(cx);
+            self.handle_events(cx);
         }
 
         if self.sends_blocks {
@@ -419,6 +412,23 @@ impl Protocol for Stack {
 }
 
 impl Stack {
+    /// Passes the events of the group's protocols on, until they cause no further ones.
+    #[inline]
+    fn handle_events(&mut self, cx: &mut Cx<'_>) {
+        while let Some(group) = &mut self.group
+            && group.has_events()
+        {
+            let has_left = group.on_events(cx);
+            if has_left {
+                self.finish_leave(cx);
+            }
+            self.update_rest(cx);
+            self.update_role(cx);
+            self.inform_member(cx);
+            self.show_view_to_values(cx);
+        }
+    }
+
     #[cold]
     fn check_invariants(&self, now: Time) {
         if let Some(group) = &self.group {
@@ -576,6 +586,9 @@ impl Stack {
                 self.on_disk_tested(took, Some(Cause::CannotSave), cx);
             }
             (Command::DiskFull(took), _) => self.on_disk_tested(took, Some(Cause::FullDisk), cx),
+            (Command::Incomplete(completeness), Some(group)) => {
+                group.change.machine.restore_completeness(completeness);
+            }
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),
             (Command::Values(command), _) => self.on_values_command(command, cx),
@@ -605,6 +618,7 @@ impl Stack {
                 | Command::Scheduler(_)
                 | Command::Holds(_)
                 | Command::AllowAbsent
+                | Command::Incomplete(_)
                 | Command::Halt,
                 None,
             ) => {}
@@ -680,7 +694,13 @@ impl ChildEvent for bootstrap::Event {
 
 impl ChildEvent for change::Event {
     fn is_internal(&self) -> bool {
-        !matches!(self, Self::Quorum { .. } | Self::JoinRefused(_) | Self::ForceRefused(_))
+        !matches!(
+            self,
+            Self::Quorum { .. }
+                | Self::JoinRefused(_)
+                | Self::ForceRefused(_)
+                | Self::Completeness(_)
+        )
     }
 }
 

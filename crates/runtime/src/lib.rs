@@ -142,7 +142,7 @@ pub use storage::StorageError;
 pub use storage::{forget_group, remembers_group, set_group_aside};
 #[cfg(feature = "disk")]
 #[doc(hidden)]
-pub use storage::{is_in_use, other_owner, saved_addresses};
+pub use storage::{is_in_use, other_owner, saved_addresses, set_damaged_record_aside};
 pub use traffic::Traffic;
 #[cfg(feature = "tls")]
 #[doc(hidden)]

@@ -6,10 +6,11 @@
 //! but could not distinguish an incomplete write from later damage. It might return an older record, and the
 //! node would forget a promise (V1).
 //!
-//! Beside other members, the holds need only one phase, and so one sync. If their last transaction is damaged after a crash, the file returns the one
-//! before, which has the same record. The tables of the other members correct such an old copy (L13).
+//! In a view of three or more, the holds need only one phase, and so one sync. If their last transaction is damaged after a crash, the file returns the
+//! one before, which has the same record. Every quorum has a second member, whose table corrects such an old copy (L13).
 
 pub(crate) mod addresses;
+mod aside;
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
 mod batch_writer;
@@ -19,6 +20,7 @@ pub(crate) mod dir_check;
 mod encoding;
 mod envelope;
 pub(crate) mod holds;
+mod inventory;
 pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
@@ -28,13 +30,17 @@ pub(crate) mod tests;
 pub(crate) mod values;
 pub(crate) mod writer;
 
+pub use aside::{set_damaged_record_aside, set_group_aside};
+
 use crate::{
     file::{self, Staged},
     host::disk,
     sync,
 };
-use envelope::{Envelope, FORMAT, Unreadable};
+use aside::is_set_aside;
+use envelope::{Envelope, Unreadable};
 use holds::{Index, RowChanges, Saves};
+use inventory::Inventory;
 use roundelay_core::{Name, View, holds::Saved, view::Record};
 use std::{
     fs::{self, File, TryLockError},
@@ -50,16 +56,14 @@ const UNFINISHED: &str = "view.redb.new";
 pub(crate) const LOCK: &str = "lock";
 /// This empty file says that an automatic node has observed a group. Such a node may have no record.
 const OBSERVED: &str = "observed";
-/// The names of the subdirectories with former data begin with this.
-const SET_ASIDE: &str = "set-aside-";
 
 /// The files that a running node keeps open, apart from its log.
-const OPEN_FILES: [&str; 4] = [FILE, LOCK, jobs::JOURNAL, values::FILE];
+const OPEN_FILES: [&str; 3] = [FILE, LOCK, values::FILE];
 /// The files that a node or its agent replaces as a whole.
 const REPLACED_FILES: [&str; 8] = [
     OBSERVED,
     addresses::FILE,
-    jobs::FILE,
+    jobs::JOURNAL,
     members::ADDRESSES,
     members::NAMES,
     members::OTHERS,
@@ -185,8 +189,10 @@ pub(crate) struct Storage {
     pub(crate) path: PathBuf,
     /// The directory stays locked until all copies are dropped.
     pub(crate) lock: Option<Arc<DirLock>>,
-    /// Locked throughout a write, because two threads write. `None` until the first write.
+    /// Locked throughout a write, because several threads write. `None` until the first write.
     content: Mutex<Option<Content>>,
+    /// The inventory for the next save of the record.
+    inventory: Mutex<Inventory>,
 }
 
 /// Keeps other nodes out of a data directory.
@@ -222,22 +228,23 @@ impl Storage {
 
         let database = backend::open_with_reserve(&path)?;
         let lock = Some(Arc::new(lock));
-        let storage = Self { database, node: node.clone(), path, lock, content: Mutex::default() };
-        storage.check_owner(dir)?;
+        let storage = Self {
+            database,
+            node: node.clone(),
+            path,
+            lock,
+            content: Mutex::default(),
+            inventory: Mutex::default(),
+        };
+
+        let Envelope { node: owner, inventory, .. } = storage.envelope()?;
+        if owner != *node {
+            return Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: node.clone() });
+        }
+        *sync::lock(&storage.inventory) = inventory;
 
         make_private(dir)?;
         Ok(storage)
-    }
-
-    /// Gives the record the current format, so that earlier versions refuse the whole directory. A node calls this before
-    /// it writes any other file, because it may never save a record.
-    pub(crate) fn raise_format(&self) -> Result<()> {
-        if self.envelope()?.format == FORMAT {
-            return Ok(());
-        }
-
-        let envelope = Envelope::new(&self.node, self.load()?.as_ref());
-        self.write(Some(&envelope), &RowChanges::default())
     }
 
     pub(crate) fn load(&self) -> Result<Option<Record>> {
@@ -258,7 +265,7 @@ impl Storage {
             let rows = if is_same_view { RowChanges::default() } else { content.holds.clear() };
 
             content.view = Some(record.installed.view.clone());
-            self.write(Some(&Envelope::new(&self.node, Some(record))), &rows)
+            self.write(Some(&self.wrap(Some(record))), &rows)
         })
     }
 
@@ -271,26 +278,9 @@ impl Storage {
             }
 
             let rows = content.holds.apply(saves);
-            let has_copies = content.view.as_ref().is_some_and(|view| view.len() > 1);
+            let has_copies = content.view.as_ref().is_some_and(|view| view.len() > 2);
             self.commit(None, &rows, if has_copies { Phases::One } else { Phases::Two })
         })
-    }
-
-    /// Copies the record, the holds and the log to a new subdirectory, which is a data directory itself. The archive moves there.
-    pub(crate) fn set_aside(&self) -> Result<PathBuf> {
-        let _no_writes = sync::lock(&self.content);
-        let written = backend::read_holds(&self.database, &self.path)?;
-        let rows = RowChanges { written, ..RowChanges::default() };
-
-        let aside = self.next_aside();
-        Self::open(&aside, &self.node)?.write(Some(&self.envelope()?), &rows)?;
-        log::copy(&self.path.with_file_name("."), &aside)?;
-
-        let archive = self.path.with_file_name(file::ARCHIVE);
-        if archive.exists() {
-            file::rename(&archive, &aside.join(file::ARCHIVE)).map_err(failed("move", &archive))?;
-        }
-        Ok(aside)
     }
 
     /// Runs a write that keeps the content up to date.
@@ -310,23 +300,9 @@ impl Storage {
         Ok(())
     }
 
-    fn check_owner(&self, dir: &Path) -> Result<()> {
-        let owner = self.envelope()?.node;
-        if owner != self.node {
-            return Err(StorageError::OtherNode {
-                dir: dir.to_owned(),
-                owner,
-                node: self.node.clone(),
-            });
-        }
-
-        Ok(())
-    }
-
-    fn next_aside(&self) -> PathBuf {
-        let mut paths =
-            (1..=u64::MAX).map(|number| self.path.with_file_name(format!("{SET_ASIDE}{number}")));
-        paths.find(|path| !path.exists()).expect("not all numbers are taken")
+    /// Returns the stored form of a record, with the inventory as of now.
+    fn wrap(&self, record: Option<&Record>) -> Envelope {
+        Envelope { inventory: *sync::lock(&self.inventory), ..Envelope::new(&self.node, record) }
     }
 
     fn envelope(&self) -> Result<Envelope> {
@@ -422,34 +398,6 @@ pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     create_record(dir, node)
 }
 
-/// Moves the group of a node that is not running, with its messages, values and job records, to a new subdirectory of its
-/// data directory, and returns that path. The next start then begins without a group.
-///
-/// # Errors
-///
-/// The directory cannot be used, for example because the node is running.
-pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
-    let storage = Storage::open(dir, node)?;
-    let aside = storage.next_aside();
-    file::create_dir(&aside).map_err(failed("create", &aside))?;
-
-    let entries = fs::read_dir(dir).map_err(failed("read", dir))?;
-    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let belongs_to_group =
-        |name: &String| name == file::ARCHIVE || (name != LOCK && is_data_file(name));
-    let mut names: Vec<String> = names.filter(belongs_to_group).collect();
-    // The record goes last, so that a crash cannot leave files of this group to the next one.
-    names.sort_by_key(|name| name == FILE);
-
-    for name in names {
-        let path = dir.join(&name);
-        file::rename(&path, &aside.join(name)).map_err(failed("move", &path))?;
-        sync(dir)?;
-    }
-
-    Ok(aside)
-}
-
 /// Refuses a directory without a record if it has other files of a member. The node would break the promises of that
 /// member, erase its log, and perhaps create a second group.
 fn check_unused(dir: &Path) -> Result<()> {
@@ -458,7 +406,8 @@ fn check_unused(dir: &Path) -> Result<()> {
 
     // An operator may write the list of members, and a node without a group has values.
     let needs_record = |name: &String| {
-        [OBSERVED, addresses::FILE, jobs::FILE, members::NAMES].contains(&name.as_str())
+        [OBSERVED, addresses::FILE, jobs::SNAPSHOT, jobs::JOURNAL, members::NAMES]
+            .contains(&name.as_str())
             || log::first_entry(name).is_some()
     };
     let Some(name) = names.filter(needs_record).max() else { return Ok(()) };
@@ -506,26 +455,10 @@ fn make_private(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-fn is_set_aside(name: &str) -> bool {
-    name.strip_prefix(SET_ASIDE).is_some_and(|number| number.parse::<u64>().is_ok())
-}
-
-/// Moves a damaged file away, whose content the other nodes have, too. `what` names that content.
-fn set_damaged_aside(path: &Path, what: &str, reason: &str) -> Result<()> {
-    let aside = path.with_added_extension(file::DAMAGED);
-    file::rename(path, &aside).map_err(failed("move", path))?;
-
-    let aside = aside.display();
-    tracing::warn!(
-        "{what} are damaged ({reason}); moved them to {aside}, and fetching them from the group"
-    );
-    Ok(())
-}
-
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    // A running node would take the removal of this file for a loss, so it is not among the replaced ones.
-    let is_temporary = name == file::LAST_STOP;
+    // A running node would take the removal of these files for a loss, so they are not among the replaced ones.
+    let is_temporary = [file::LAST_STOP, jobs::SNAPSHOT].contains(&name);
 
     is_temporary
         || OPEN_FILES.contains(&name)

@@ -26,7 +26,7 @@ mod version;
 pub(crate) use cache::DecodeCache;
 pub(crate) use decode::{Decoded, decode, to_record};
 pub(crate) use encode::{Encoded, encode_in_parts, encode_labeled, encode_names, from_record};
-pub(crate) use fields::{LEASE_MAX, WireError};
+pub(crate) use fields::{LEASE_MAX, WireError, from_completeness, to_completeness};
 pub(crate) use frame::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, messages};
 pub(crate) use hello::{
     Hello, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,

@@ -370,7 +370,7 @@ fn lose_first_during_a_change(fleet: &mut Fleet, fault: fn(&mut Fleet, usize)) -
 fn explain_wait_for_first(fleet: &mut Fleet, asked: usize) -> String {
     for at in [1, WITNESS] {
         let finding = fleet.doctor(at).unwrap().remove(0);
-        assert!(finding.contains("n0 has failed during a change of the members"), "{finding}");
+        assert!(finding.contains("n0 may have the only copy of some data"), "{finding}");
         assert!(finding.contains("If this lasts, start n0. Only if"), "{finding}");
     }
     fleet.doctor(asked).unwrap().remove(0)

@@ -29,6 +29,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
         examined,
         last_view: facts.last_view,
         better_informed: facts.better_informed.as_deref(),
+        awaits_data: facts.awaits_data,
         probes,
         mismatches: &facts.mismatches,
     };

@@ -26,6 +26,8 @@ pub struct Facts {
     pub last_view: u64,
     /// An agent with newer data that this one cannot ask.
     pub better_informed: Option<String>,
+    /// Whether the group waits, because no member in reach vouches for its values and job records.
+    pub awaits_data: bool,
     /// The one member that an observer compares itself with, if `list` is empty.
     pub sample: Option<v1::Member>,
     /// The number of machines that the agent knows. A larger fleet checks less often.
@@ -61,6 +63,7 @@ impl Facts {
             examined,
             delayed_heartbeats: 0,
             better_informed: None,
+            awaits_data: false,
             sample: None,
             inspector: None,
             jobs: Ok(Vec::new()),
@@ -98,6 +101,7 @@ pub(super) struct Evidence<'a> {
     pub(super) examined: &'a v1::ExamineResponse,
     pub(super) last_view: u64,
     pub(super) better_informed: Option<&'a str>,
+    pub(super) awaits_data: bool,
     pub(super) probes: &'a Probes,
     pub(super) mismatches: &'a [Mismatch],
 }

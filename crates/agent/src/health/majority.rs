@@ -21,8 +21,8 @@ const NOT_CUT_OFF: &str = "and not merely cut off from this machine";
 const NEW_GROUP: &str = "stop all agents, move their data directories away, and create a new group. Start its first \
                          agent without --join, and give `roundelay init` --fence-above with the largest fencing token that your \
                          resources have seen";
-const FORMER_MEMBER: &str = "The other machines have older data and lack the last fencing token, so a recovery needs \
-                             --fence-above if your resources check tokens";
+const FORMER_MEMBER: &str = "A recovery would continue with the data of a former member, which lacks the latest changes. \
+                             It needs --fence-above if your resources check fencing tokens";
 const IF_ONE_IS_MISSING: &str =
     "If a machine of a new group will not come, remove it from the list of every agent";
 
@@ -44,6 +44,9 @@ impl Evidence<'_> {
         let status = self.status;
         if let Some(problem) = stray_problem(status) {
             return Err(problem);
+        }
+        if self.awaits_data {
+            return Err(self.missing_data());
         }
         if let Some(problem) = self.unfinished_change() {
             return Err(problem);
@@ -74,6 +77,28 @@ impl Evidence<'_> {
         Ok(place.with_detail(&majority.tolerance).with_majority(majority))
     }
 
+    /// Explains why a majority waits for a member with all values and job records (V17).
+    fn missing_data(&self) -> Description {
+        let dead = self.unheard_as(&[Fate::Gone]);
+        let lost = self.unheard_as(&[Fate::Gone, Fate::Blank, Fate::Outdated]);
+        let force = self.force(&lost).unwrap_or_else(|| NEW_GROUP.into());
+
+        let remedy = self.remedy_for_living().unwrap_or_else(|| match dead.join(", ") {
+            names if names.is_empty() => format!(
+                "Check the disks, and the logs of the agents. To continue with what is left, although values may be old and \
+                 jobs may run again: {force}"
+            ),
+            names => format!(
+                "{}. {ONLY_IF_LOST}, accept that values may be old and jobs may run again: {force}",
+                self.advise_start(&format!("Start {names}"))
+            ),
+        });
+
+        observed("the running members may lack confirmed values or job records")
+            .with_detail("the group waits for a member that has them")
+            .with_remedy(remedy)
+    }
+
     /// Explains why one member and the witness wait for the other member, although they are a majority (W4, W5). Both
     /// machines give the same answer, whatever their own state is.
     fn unfinished_change(&self) -> Option<Description> {
@@ -95,8 +120,7 @@ impl Evidence<'_> {
         };
 
         let cause = format!(
-            "{member} and the witness {witness} are a majority, but {dead} has failed during a change of the members, and \
-             may have the only copy of some data"
+            "{member} and the witness {witness} are a majority, but {dead} may have the only copy of some data"
         );
         let remedy =
             format!("If this lasts, start {dead}. Only if it is switched off for good: {recovery}");
@@ -374,6 +398,10 @@ impl Evidence<'_> {
 
 /// The command that declares a list of members dead.
 fn force_command(names: &str) -> String {
+    if names.is_empty() {
+        return "roundelay force".into();
+    }
+
     let separator = if names.starts_with('-') { '=' } else { ' ' };
     let words: Vec<String> = names.split(',').map(shell_word).collect();
     format!("roundelay force --dead{separator}{}", words.join(","))

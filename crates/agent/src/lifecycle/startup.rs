@@ -57,7 +57,7 @@ impl Startup {
             return Ok(None);
         };
 
-        let knows_group = !args.observer && knows_group(args, &listing.own.name)?;
+        let knows_group = knows_group(args, &listing.own.name)? && !args.observer;
         Ok(Some(Self::new(args, listing, knows_group)))
     }
 

@@ -449,6 +449,8 @@ is the data of a former member.
 If a witness does not answer, start it: its disk may have newer data. Name it only if it is off for good, too. Without \
 that name the command refuses.
 
+If all members run, but each has lost values or job records, run it without --dead to continue with the rest.
+
 Move the data directory of a lost machine away before it starts again, or the work of the new group can be lost.
 
 Examples:
@@ -456,7 +458,7 @@ Examples:
       only if they are off for good, or two groups will grant the same locks")]
 pub(crate) struct Force {
     /// Members and a witness that are switched off for good, separated by commas
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', required = true, value_parser = item)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = item)]
     pub(crate) dead: Vec<String>,
 
     /// Continue even if something answers at the address of a --dead member; only if another machine has that

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 const RECOVERED: &str = "the group continues without the members that you named. If one of them is still running, \
     there are now two groups, until they meet and one gives way";
+const LOST_DATA: &str = "values may be old or missing, and jobs may run again; check `roundelay get '*'` and `roundelay jobs`";
 
 pub(super) async fn run(args: Force) -> anyhow::Result<ExitCode> {
     with_agent(&args.call, Awaited::Change, async |agent, output| {
@@ -27,6 +28,12 @@ async fn recover(agent: &Agent, args: &Force, output: &Output) -> anyhow::Result
     let reply = agent.calls.clone().force(request).await;
     let v1::ForceResponse { view, former_member } = response(agent, reply)?;
 
+    if dead.is_empty() {
+        output.note(format!("the group continues with view {view}")).await;
+        output.stderr_line(format!("warning: {LOST_DATA}")).await;
+        return Ok(());
+    }
+
     output.note(format!("{RECOVERED}. The new group starts with view {view}")).await;
     for warning in warnings(&former_member, fence_above.is_some(), &dead.join(", ")) {
         output.stderr_line(format!("warning: {warning}")).await;
@@ -37,7 +44,8 @@ async fn recover(agent: &Agent, args: &Force, output: &Output) -> anyhow::Result
 /// Says what a recovered group may lack, and what to do about the lost machines.
 fn warnings(former_member: &str, has_fence: bool, lost: &str) -> Vec<String> {
     let mut warnings = vec![if former_member.is_empty() {
-        "the last ordered messages may be missing, and anything that the lost members did after they were cut off".into()
+        "the last ordered messages may be missing, and anything else that only the lost members had"
+            .into()
     } else {
         format!(
             "the group has the data of {former_member}, a former member. Later ordered messages, values, locks and runs of jobs \

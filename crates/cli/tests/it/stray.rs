@@ -96,7 +96,11 @@ fn stray_grants_nothing_until_it_joins() {
     assert_eq!(group.json(1, "locks")["may_be_old"], false);
     assert_eq!(group.ok(1, "lock backup --every 24h -- echo ran"), "ran\n");
     assert!(
-        ["view.redb", "jobs"].iter().all(|it| group.dir.join("web2/set-aside-1").join(it).exists())
+        ["view.redb", "jobs.journal"].iter().all(|it| group
+            .dir
+            .join("web2/set-aside-1")
+            .join(it)
+            .exists())
     );
     (0..2).for_each(|index| _ = group.wait_ok(index, "doctor"));
     group.stop();

@@ -3,7 +3,7 @@
 use super::{
     paxos::{Promise, Proposer, Purpose},
     state::{Cx, Local, MemberState},
-    types::{Body, Event, Report, Timer},
+    types::{Body, Event, Flags, Report, Timer},
 };
 use crate::{
     id::NodeId,
@@ -73,7 +73,7 @@ impl MemberState {
 
         self.ending.report = Some(Report {
             life: Some(node.config.life),
-            leaves: contains(self.ending.leavers, self.me),
+            flags: Flags::new(contains(self.ending.leavers, self.me), node.completeness),
             ceiling: self.ceiling,
             ..report
         });

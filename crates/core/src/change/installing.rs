@@ -3,7 +3,7 @@
 use super::{
     connectivity::Links,
     state::{Cx, HandOver, Leaving, Local, MemberState, Outside, Role, ViewChange},
-    types::{Body, Event, ForceError, Message, Report, Timer},
+    types::{Body, Event, Flags, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
 use crate::{
@@ -132,6 +132,9 @@ impl ViewChange {
             self.cancel_force(cx);
         }
 
+        if self.is_listed_in(&value) {
+            self.node.enter_view(&value, cx);
+        }
         match self.node.position_in(&value) {
             Some(me) => self.begin_view(value, me, cx),
             None if self.is_listed_in(&value) => self.begin_mute(value, cx),
@@ -264,6 +267,7 @@ impl ViewChange {
         }
         member.ending.report = Some(Report {
             life: Some(node.config.life),
+            flags: Flags::new(false, node.completeness),
             order,
             ceiling: member.ceiling,
             ..Report::default()
@@ -301,6 +305,7 @@ impl ViewChange {
         if !was_mute {
             cx.emit(Event::Out { left: false, slow: false });
         }
+        self.node.enter_view(&value, cx);
         self.restore(Record::of(self.node.group_id, self.node.instances(), value), cx);
     }
 

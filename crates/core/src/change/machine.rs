@@ -375,7 +375,8 @@ impl ViewChange {
             quorum: self.node.quorum,
             unheard: each(unheard).map(|position| member.id(position)).collect(),
             late: each(member.connectivity.late).map(|position| member.id(position)).collect(),
-            complete: member.is_complete(),
+            complete: member.has_caught_up(),
+            awaits_data: member.awaits_data(&self.node),
             ignored: self.node.ignored.count(),
         }
     }

@@ -131,7 +131,7 @@ impl MemberState {
     }
 
     /// Whether every member has reported in this view that it has caught up (V4).
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn has_caught_up(&self) -> bool {
         self.caught_up() == self.all()
     }
 
@@ -294,7 +294,7 @@ impl MemberState {
             hears: self.heard(node) & !own_lateness,
             joiners: self.joiners.asking.values().map(|joiner| joiner.instance).collect(),
             wedged: self.is_wedged().then(|| self.paxos.promised.unwrap_or_default()),
-            pace: self.paces.reported[self.me],
+            pace: self.paces.reported[self.me].with_incomplete(!node.is_complete()),
         })
     }
 

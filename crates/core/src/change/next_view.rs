@@ -1,6 +1,12 @@
-//! Computes the next view from the reports (V3 to V5, W2, W4), without side effects.
+//! Computes the next view from the reports (V3 to V5, V17, W2, W4), without side effects.
 
-use super::{joiners::Joiner, state::Cx, suspects::Suspects, types::Report};
+use super::{
+    completeness::{Completeness, donors},
+    joiners::Joiner,
+    state::Cx,
+    suspects::Suspects,
+    types::Report,
+};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
@@ -8,7 +14,7 @@ use crate::{
     mutation::RestartMutation,
     roles::{Absent, Places, Plan, can_witness, lacks_log},
     tokenring::{self, Placement},
-    view::positions::{all, contains, select},
+    view::positions::{all, contains, each, select, set_of},
     view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
 };
 use alloc::vec::Vec;
@@ -64,10 +70,13 @@ pub(super) struct NextView<'a> {
 }
 
 impl NextView<'_> {
-    /// Computes the next value, or `None` while too little is known (V5).
+    /// Computes the next value, or `None` while too little is known (V5, V17).
     pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
+        let survivors = self.survivors();
+        let donors = donors(&self.installed.view, &self.reports, survivors, self.keep)?;
+
         let value = if self.has_enough_memory(0) {
-            self.value(self.view(&self.survivors(), cx), cx)
+            self.value(self.view(survivors, donors, cx), cx)
         } else if self.accepts_loss(cx) {
             self.value_with_loss(self.view_after_loss(cx), cx)
         } else {
@@ -288,7 +297,7 @@ impl NextView<'_> {
 
     fn leaves(&self, position: usize) -> bool {
         contains(self.leavers, position)
-            || self.reports[position].is_some_and(|report| report.leaves)
+            || self.reports[position].is_some_and(|report| report.leaves())
     }
 
     /// The member's state of the locks, and whether it leaves without holding one (H18).
@@ -301,36 +310,48 @@ impl NextView<'_> {
     }
 
     /// The members that continue (V3.2, H18): those that reported, can be heard by all others, and
-    /// stay. If all members leave, one of them remains as the last, preferably the proposer.
-    fn survivors(&self) -> Vec<usize> {
+    /// stay. If all members leave, a complete one remains as the last, preferably the proposer.
+    fn survivors(&self) -> u64 {
         let n = self.reports.len();
-        let stays = |p: &usize| self.is_intact(*p) && contains(self.keep, *p) && !self.leaves(*p);
-        let mut survivors: Vec<usize> = (0..n).filter(stays).collect();
-
-        if survivors.is_empty() {
-            let last = [self.me].into_iter().chain(0..n).find(|p| self.is_intact(*p));
-            survivors.extend(last);
+        let survivors = select(self.keep & all(n), |p| self.is_intact(p) && !self.leaves(p));
+        if survivors != 0 {
+            return survivors;
         }
-        survivors
+
+        let candidates = [self.me].into_iter().chain(0..n).filter(|p| self.is_intact(*p));
+        set_of(candidates.min_by_key(|p| self.completeness(*p)))
+    }
+
+    fn completeness(&self, position: usize) -> Completeness {
+        self.reports[position].map_or(Completeness::Lacking, Report::completeness)
     }
 
     /// V4: the surviving members in their old order, followed by at most as many newcomers. So the
-    /// survivors are a quorum of the new view.
-    fn view(&self, survivors: &[usize], cx: &Cx<'_>) -> View {
+    /// survivors are a quorum of the new view. A donor without memory of the order is the first newcomer (V17).
+    fn view(&self, survivors: u64, donors: u64, cx: &Cx<'_>) -> View {
         let old = &self.installed.view;
-        let second_voter = self.second_voter(survivors, cx);
+        let intact_donors = select(donors, |p| self.is_intact(p));
+        let survivors: Vec<usize> = each(survivors | intact_donors).collect();
 
-        let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
+        let as_voter = |p: usize| Joiner::voter(old.members[p].name.clone(), self.survivor(p).life);
+        let mut voters: Vec<Joiner> = each(donors & !intact_donors).map(as_voter).collect();
+        if voters.is_empty() {
+            voters.extend(self.second_voter(&survivors, cx));
+        }
+
+        let is_new = |id: NodeId| {
+            survivors.iter().all(|p| old.members[*p].id != id)
+                && voters.iter().all(|voter| voter.name.id() != id)
+        };
         let joiners = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
 
         // Suppose A alone admitted B and C, and were cut off before they have caught up. B and C
         // would be a quorum that does not know the order, while A, which knows it, would have to
         // stop.
-        let newcomers: Vec<&Joiner> =
-            second_voter.iter().chain(joiners).take(survivors.len()).collect();
+        let newcomers: Vec<&Joiner> = voters.iter().chain(joiners).take(survivors.len()).collect();
 
         let members = survivors.iter().map(|p| self.survivor(*p)).collect();
-        self.with_newcomers(members, survivors, &newcomers)
+        self.with_newcomers(members, &survivors, &newcomers)
     }
 
     /// Returns another voter that stays, if only one member of a larger group would continue (W4).

@@ -46,7 +46,9 @@ impl ViewChange {
     /// Whether this member hears all others, and all have caught up.
     pub(crate) fn is_settled(&self) -> bool {
         self.member().is_some_and(|member| {
-            member.is_complete() && !member.is_wedged() && member.heard(&self.node) == member.all()
+            member.has_caught_up()
+                && !member.is_wedged()
+                && member.heard(&self.node) == member.all()
         })
     }
 

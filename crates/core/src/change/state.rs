@@ -2,6 +2,7 @@
 
 use super::{
     attachment::Attachment,
+    completeness::Completeness,
     connectivity::{Connectivity, Links},
     joiners::Joiners,
     pace::{Evictions, Paces},
@@ -74,6 +75,9 @@ pub(super) struct Local {
     pub(super) is_known: bool,
     /// The stored state of the total order in the view that is about to be restored (T9).
     pub(super) stored_order: Option<multicast::Report>,
+    /// Whether this node keeps values. Any other one has nothing to fetch when it joins (V17).
+    pub(super) keeps_data: bool,
+    pub(super) completeness: Completeness,
     /// The value of the recovery that created this group, for members that have missed it (V9).
     pub(super) forced: Option<Box<Value>>,
     /// The group of this node, if others have recovered it without this node (V9).
@@ -241,6 +245,8 @@ impl ViewChange {
             saved: None,
             earlier: Vec::new(),
             stored_order: None,
+            keeps_data: false,
+            completeness: Completeness::Complete,
             forced: None,
             superseded: None,
             replaced: false,

@@ -1,6 +1,7 @@
 //! Helpers for the tests of the view change: groups on a simulated network, and single steps.
 
 mod branches;
+mod completeness;
 mod failures;
 mod invariants;
 mod joining;
@@ -78,7 +79,7 @@ fn idle_report(members: usize, instance: usize) -> Report {
     let received = vec![Received::default(); members];
     Report {
         life: Some(instance_id(instance as u128)),
-        leaves: false,
+        flags: Flags::default(),
         order: Some(multicast::Report { received: vec![0; members], clock: 0 }),
         lock: Some(tokenring::Report { received, ..tokenring::Report::default() }),
         ceiling: POSITIONS_AHEAD,

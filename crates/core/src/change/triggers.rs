@@ -11,6 +11,7 @@ use crate::{
     id::Name,
     multicast::Pace,
     mutation::Mutation,
+    time::Time,
     view::positions::{contains, each},
     view::{Ballot, MEMBERS_MAX},
 };
@@ -37,7 +38,8 @@ impl MemberState {
         }
 
         let keep = self.keep(node);
-        self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep, node);
+        self.ending.is_postponed =
+            self.awaits_transfers(keep) && self.needs_change(keep, node, cx.now());
 
         // A wedged member starts ballots too (V10). Suppose A sends `Prepare` and crashes. B and C
         // have promised, and only a new view unfreezes them (V2). If they left the change to A, the
@@ -114,7 +116,9 @@ impl MemberState {
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
 
         let is_ready = contains(keep, self.me) && !waits && !self.awaits_transfers(keep);
-        is_ready && self.decides(keep | self.heard_witness(), cx) && self.needs_change(keep, node)
+        is_ready
+            && self.decides(keep | self.heard_witness(), cx)
+            && self.needs_change(keep, node, cx.now())
     }
 
     /// Whether the first ballot waits for messages in transit. The members would have to fetch them
@@ -127,20 +131,26 @@ impl MemberState {
 
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
     /// for earlier newcomers to catch up, and members do not leave the group to newcomers alone.
-    fn needs_change(&self, keep: u64, node: &Local) -> bool {
+    fn needs_change(&self, keep: u64, node: &Local, now: Time) -> bool {
         if self.is_wedged() || self.ending.is_due || keep != self.all() {
             return true;
         }
 
         let behind = self.paces.behind();
+        let incomplete = self.incomplete(node);
         let staying = keep & !self.ending.leavers;
-        let can_leave = staying == 0 || staying & !behind != 0;
-        if self.ending.leavers != 0 && can_leave {
+        let heirs = if staying == 0 { keep } else { staying & !behind };
+        if self.ending.leavers != 0 && heirs & !incomplete != 0 {
             return true;
         }
 
+        // Further newcomers could form a quorum that has to wait for a complete member (V17).
+        let complete = (self.all() & !incomplete).count_ones() as usize;
+        let is_scarce = complete < self.view().majority() && now < self.catch_up_until;
+        let awaited = if is_scarce { behind | incomplete } else { behind };
+
         // An unfit newcomer may never catch up (W6).
-        behind & !self.paces.unfit() == 0 && !self.admitted(keep, node).is_empty()
+        awaited & !self.paces.unfit() == 0 && !self.admitted(keep, node).is_empty()
     }
 
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {

@@ -1,5 +1,6 @@
 //! The settings, messages, commands and events of the view change.
 
+use super::completeness::Completeness;
 use crate::{
     branch::Branch,
     id::{InstanceId, Name, NodeId},
@@ -176,14 +177,42 @@ pub enum JoinRefusal {
 pub struct Report {
     /// The reporting instance. It has no memory of the view if that lists another one (V6).
     pub life: Option<InstanceId>,
-    /// Whether the member wants to leave.
-    pub leaves: bool,
+    /// Whether the member wants to leave, and whether it has all data.
+    pub flags: Flags,
     /// The state of the total order, or `None` without memory (V4, V6).
     pub order: Option<multicast::Report>,
     /// The state of the lock, or `None` without memory (H3).
     pub lock: Option<tokenring::Report>,
     /// No larger position was assigned here (V5).
     pub ceiling: u64,
+}
+
+/// Two facts of a [`Report`]. They share a byte, because recordings store the fields of a report by position.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Flags(u8);
+
+impl Flags {
+    /// Combines the facts.
+    pub fn new(leaves: bool, completeness: Completeness) -> Self {
+        Self(u8::from(leaves) | (completeness as u8) << 1)
+    }
+}
+
+impl Report {
+    /// Whether the member wants to leave.
+    pub fn leaves(&self) -> bool {
+        self.flags.0 & 1 == 1
+    }
+
+    /// Whether the member has all confirmed values and job records (V17).
+    pub fn completeness(&self) -> Completeness {
+        match self.flags.0 >> 1 {
+            0 => Completeness::Complete,
+            1 => Completeness::Doubtful,
+            _ => Completeness::Lacking,
+        }
+    }
 }
 
 /// The timers of the view change.
@@ -322,6 +351,8 @@ pub enum Event {
         /// A node of the other branch.
         from: NodeId,
     },
+    /// The driver saves this with the next record, and gives it to the next instance (V17).
+    Completeness(Completeness),
 }
 
 /// The reason why a recovery without a quorum is refused (V9).
@@ -408,6 +439,8 @@ pub struct Status {
     pub late: Vec<NodeId>,
     /// Whether every member has reported in this view that it has caught up (V4).
     pub complete: bool,
+    /// Whether the view cannot end, because no member in reach vouches for the values and job records (V17).
+    pub awaits_data: bool,
     /// The number of ignored messages that no correct node could have sent.
     pub ignored: u64,
 }

@@ -78,7 +78,8 @@ impl MemberState {
         let unable = unfit | self.paces.behind() | self.ending.leavers | self.ending.restarted;
 
         let able = self.heard(node) & !unable;
-        if able.count_ones() as usize >= self.view().majority() { unfit } else { 0 }
+        let has_majority = able.count_ones() as usize >= self.view().majority();
+        if has_majority && able & !self.incomplete(node) != 0 { unfit } else { 0 }
     }
 
     fn other_unfit(&self, node: &Local) -> u64 {

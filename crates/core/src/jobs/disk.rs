@@ -11,6 +11,8 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Disk {
     /// The number of the last change.
     pub(super) changes: u64,
+    /// The last change that is on disk.
+    pub(super) saved: u64,
     /// The last change whose save has failed, or 0 after a successful save.
     failed: u64,
     /// The number and the time of the last change of each record that is not on disk.
@@ -34,6 +36,7 @@ impl Disk {
     pub(super) fn on_saved(&mut self, change: u64, is_ok: bool) {
         if is_ok {
             self.unsaved.retain(|_, (number, _)| *number > change);
+            self.saved = change;
             self.failed = 0;
         } else {
             self.failed = change;

@@ -162,6 +162,11 @@ impl<P: Owner> Register<P> {
         self.disk.as_ref().map_or(0, |disk| disk.changes)
     }
 
+    /// Returns whether the changes up to this number are on disk, or there is no disk.
+    pub(crate) fn has_saved(&self, change: u64) -> bool {
+        self.disk.as_ref().is_none_or(|disk| disk.saved >= change)
+    }
+
     pub(crate) fn awaits_disk(&self) -> bool {
         self.disk.as_ref().is_some_and(Disk::is_busy)
     }

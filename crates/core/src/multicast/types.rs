@@ -311,7 +311,7 @@ pub struct Pace {
     /// is unfit to vote (V15).
     pub accused: u64,
     /// Changes whenever the member makes progress with something that it cannot acknowledge yet.
-    /// The highest bit is [`Self::is_loading`].
+    /// The highest bit is [`Self::is_loading`], and the next one [`Self::is_incomplete`].
     pub underway: u64,
     /// Whether the member is missing messages from before the view (V4).
     pub behind: bool,
@@ -319,6 +319,17 @@ pub struct Pace {
 
 impl Pace {
     pub(super) const LOADING: u64 = 1 << 63;
+    const INCOMPLETE: u64 = 1 << 62;
+
+    /// Whether the member may lack confirmed values or job records (V17).
+    pub fn is_incomplete(&self) -> bool {
+        self.underway & Self::INCOMPLETE != 0
+    }
+
+    pub(crate) fn with_incomplete(self, is_incomplete: bool) -> Self {
+        let flag = if is_incomplete { Self::INCOMPLETE } else { 0 };
+        Self { underway: self.underway | flag, ..self }
+    }
 
     /// Whether the member is receiving messages over a slow link, which a view change should wait
     /// for (V10).

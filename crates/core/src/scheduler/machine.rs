@@ -126,6 +126,10 @@ impl Scheduler {
         self.register.changes()
     }
 
+    pub(crate) fn has_saved(&self, change: u64) -> bool {
+        self.register.has_saved(change)
+    }
+
     pub(crate) fn has_all(&self) -> bool {
         self.register.has_all()
     }

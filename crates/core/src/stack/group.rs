@@ -40,6 +40,8 @@ pub(super) struct Group {
     pub(super) holds: Child<Holds>,
     pub(super) rivals: Rivals,
     pub(super) fitness: Fitness,
+    /// The last change of a job record when an incomplete member had got those of all others (V17).
+    pub(super) last_fetched_job: Option<u64>,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
     /// The peers that are up and active in the same group. Only they count as reachable for the
@@ -89,6 +91,7 @@ impl Group {
             holds: Child::new(Holds::new(me)),
             rivals: Rivals::default(),
             fitness: Fitness::default(),
+            last_fetched_job: None,
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,

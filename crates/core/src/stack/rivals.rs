@@ -110,7 +110,9 @@ impl Rivals {
     /// Moves a node outside of the group to a later view. An instance never changes to another branch.
     pub(super) fn follow(&mut self, next: Branch) {
         let is_before = |own: &Branch| {
-            own.leads_to(&next) && (own.view, own.delivered) < (next.view, next.delivered)
+            own.leads_to(&next)
+                && !next.has_outrun(own)
+                && (own.view, own.delivered) < (next.view, next.delivered)
         };
 
         if self.branch.as_ref().is_none_or(|own| own.origin != next.origin || is_before(own)) {
@@ -145,7 +147,7 @@ impl Rivals {
         });
         self.stalled = if self.is_replaced(local) { self.stalled.saturating_add(1) } else { 0 };
 
-        let Some(peer) = self.peer_on_other_branch(local) else {
+        let Some((peer, _)) = self.all(local).next() else {
             self.split = 0;
             return None;
         };
@@ -153,23 +155,12 @@ impl Rivals {
         (self.split == SPLIT_BEATS).then_some(peer)
     }
 
-    /// Returns a peer that is a rival, or whose branch this node must not follow.
-    fn peer_on_other_branch(&self, local: Local) -> Option<NodeId> {
-        let is_split = |heard: &PeerClaim| {
-            self.is_rival(heard, local) || self.excludes(&heard.claim.branch, local)
-        };
-        self.claims.iter().find(|(_, heard)| is_split(heard)).map(|(peer, _)| *peer)
-    }
-
-    /// Returns whether this node must not follow a branch. A branch that is a whole history ahead
-    /// of a working view cannot descend from it.
-    pub(super) fn excludes(&self, other: &Branch, local: Local) -> bool {
-        let is_outrun = self.branch.as_ref().is_some_and(|own| other.has_outrun(own));
-        self.diverges(other) || (local.works && is_outrun)
-    }
-
-    fn diverges(&self, other: &Branch) -> bool {
-        self.branch.as_ref().is_some_and(|own| own.diverges_from(other))
+    /// Returns whether this node must not follow a branch.
+    ///
+    /// A branch that is a whole history ahead may or may not descend from this one. It counts as a rival, so that a node
+    /// that follows it gives way, and keeps its former data.
+    pub(super) fn diverges(&self, other: &Branch) -> bool {
+        self.branch.as_ref().is_some_and(|own| own.diverges_from(other) || other.has_outrun(own))
     }
 
     /// Whether this peer is on another branch, although it may use the same numbers for group and view.
@@ -246,7 +237,7 @@ impl Rivals {
 
         let have_groups = local.group_id != 0 && heard.group_id != 0;
         let is_elsewhere = have_groups && local.group_id != heard.group_id;
-        own.diverges_from(theirs) || (own.origin == theirs.origin && is_elsewhere)
+        self.diverges(theirs) || (own.origin == theirs.origin && is_elsewhere)
     }
 }
 

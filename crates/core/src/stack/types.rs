@@ -179,6 +179,8 @@ pub enum Command {
     StartAbove(u64),
     /// Like [`Command::DiskTested`], if the disk is full, and the node goes on in the room that it has reserved.
     DiskFull(Duration),
+    /// The disk may lack confirmed values or job records (V17). The driver sends this right after the start.
+    Incomplete(change::Completeness),
 }
 
 /// An event for the application.

@@ -30,6 +30,9 @@ impl Stack {
     pub(super) fn on_values_command(&mut self, command: values::Command, cx: &mut Cx<'_>) {
         if matches!(command, values::Command::Load(_)) && self.gossip.is_some() {
             self.values.get_or_insert_with(|| Child::new(Values::new(self.instance)));
+            if let Some(group) = &mut self.group {
+                group.change.machine.keep_data();
+            }
         }
 
         // A node hands its job records and rumors over together with its values.

@@ -99,11 +99,6 @@ impl Values {
         self.advance_sequence(cx);
     }
 
-    /// Whether the copy that [`Self::request_copy`] has begun is on the own disk. Later changes do not delay it.
-    pub(crate) fn has_copy(&self) -> bool {
-        self.exchanges.has_copy() && !self.sequence.is_incomplete()
-    }
-
     /// Returns the members that an open exchange or round waits for.
     pub(crate) fn awaited_members(&self) -> Vec<NodeId> {
         [self.exchanges.awaited_members(), self.sequence.awaited_members()].concat()

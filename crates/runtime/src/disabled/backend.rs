@@ -50,7 +50,7 @@ pub(super) fn read_values<T>(
     match *database {}
 }
 
-pub(super) fn read_batch(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
+pub(super) fn read_batch(database: &Database, _: &Path) -> Result<(Option<Vec<u8>>, u64)> {
     match *database {}
 }
 
@@ -59,6 +59,7 @@ pub(super) fn write_values<'a>(
     _: &Path,
     _: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
     _: Option<Vec<u8>>,
+    _: u64,
 ) -> Result<()> {
     match *database {}
 }

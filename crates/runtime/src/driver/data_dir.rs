@@ -34,6 +34,7 @@ use crate::{
 use holds::HoldSaver;
 use roundelay_core::{
     Time,
+    change::Completeness,
     holds::{Save, Saved as SavedHolds},
     multicast::LogEntry,
     stack::Command,
@@ -133,8 +134,8 @@ impl DataDir {
         };
 
         let dir_check = DirCheck::new(dir, plan.options.durable);
-        let values = ValueFile::open(dir, dir_check.clone())?;
-        let jobs = JobFile::open(dir, dir_check.clone())?;
+        let values = ValueFile::open(&storage, dir_check.clone())?;
+        let jobs = JobFile::open(&storage, dir_check.clone())?;
         // Damaged files have been set aside by now.
         dir_check.check()?;
 
@@ -264,8 +265,23 @@ impl DataDir {
         }
     }
 
-    /// Copies the record, the holds and the log to a new subdirectory, and returns its path.
-    pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
+    pub(super) fn completeness(&self) -> Completeness {
+        self.storage.as_deref().map_or_default(Storage::completeness)
+    }
+
+    /// Sets the completeness that the next record is saved with.
+    pub(super) fn set_completeness(&self, completeness: Completeness) {
+        if let Some(storage) = &self.storage {
+            storage.set_completeness(completeness);
+        }
+    }
+
+    /// Copies the data of a node that is about to stop to a new subdirectory, and returns its path.
+    pub(super) fn set_aside(&mut self) -> Result<Option<PathBuf>, StorageError> {
+        // Their threads finish the last write, so that the copies are whole.
+        self.values = None;
+        self.jobs = None;
+
         self.storage.as_deref().map(Storage::set_aside).transpose()
     }
 

@@ -111,6 +111,11 @@ impl Executor {
             self.command(Command::Gossip(gossip::Command::Remember { name, address }));
         }
 
+        let completeness = self.data_dir.completeness();
+        if completeness != change::Completeness::Complete {
+            self.command(Command::Incomplete(completeness));
+        }
+
         for settings in role_settings {
             self.command(Command::Roles(settings));
         }
@@ -457,6 +462,7 @@ impl Executor {
             change::Event::ForceRefused(error) => {
                 application.replies().forces().refuse(&error);
             }
+            change::Event::Completeness(state) => self.data_dir.set_completeness(state),
             change::Event::GaveWay { to } => self.give_way(to),
             change::Event::Split { from } => {
                 let warning = giving_way::split_warning(&self.shared.name_of(from));

@@ -189,7 +189,7 @@ pub struct Part {
 /// A message without content.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Empty {}
-/// Records of jobs for another member. The file "jobs" of a data directory has the same form, after a checksum.
+/// Records of jobs for another member. Each entry of the file "jobs.journal" has the same form, after a checksum.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Jobs {
     #[prost(uint64, tag = "1")]
@@ -1598,6 +1598,8 @@ pub struct Report {
     /// An upper bound for the positions that this member has assigned to messages.
     #[prost(uint64, tag = "5")]
     pub ceiling: u64,
+    #[prost(enumeration = "Completeness", tag = "6")]
+    pub completeness: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderReport {
@@ -1751,6 +1753,13 @@ pub struct Kept {
     /// An encoded Record. Missing before the first view.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(enumeration = "Completeness", tag = "5")]
+    pub completeness: i32,
+    /// The number of writes that "values.redb" and "jobs.journal" have at least. Missing while there is no such file.
+    #[prost(uint64, optional, tag = "6")]
+    pub value_writes: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "7")]
+    pub job_writes: ::core::option::Option<u64>,
 }
 /// The first row of the saved holds. Each row begins with a checksum.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2102,6 +2111,37 @@ impl JoinRefusal {
         match value {
             "JOIN_REFUSAL_UNKNOWN" => Some(Self::Unknown),
             "FULL" => Some(Self::Full),
+            _ => None,
+        }
+    }
+}
+/// Whether a node has all confirmed values and job records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Completeness {
+    Complete = 0,
+    /// It has them, unless another member of its view has more.
+    Doubtful = 1,
+    Lacking = 2,
+}
+impl Completeness {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Complete => "COMPLETENESS_COMPLETE",
+            Self::Doubtful => "COMPLETENESS_DOUBTFUL",
+            Self::Lacking => "COMPLETENESS_LACKING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "COMPLETENESS_COMPLETE" => Some(Self::Complete),
+            "COMPLETENESS_DOUBTFUL" => Some(Self::Doubtful),
+            "COMPLETENESS_LACKING" => Some(Self::Lacking),
             _ => None,
         }
     }

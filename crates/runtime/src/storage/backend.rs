@@ -14,7 +14,7 @@ use redb::{
 };
 use reserving::ReservingFile;
 use roundelay_core::multicast::LogEntry;
-use std::{fs::File, io, path::Path};
+use std::{collections::BTreeMap, fs::File, io, path::Path};
 
 type Rows = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
@@ -22,9 +22,11 @@ const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node"
 const KEY: &str = "view";
 /// This table exists only while it has rows.
 const HOLDS: Rows = TableDefinition::new("holds");
-/// These tables have a file of their own. The second one has at most one row.
+/// These tables have a file of their own. The second one has the last batch and the number of writes.
 const VALUES: Rows = TableDefinition::new("values");
 const BATCH: Rows = TableDefinition::new("batch");
+const BATCH_KEY: &[u8] = b"";
+const WRITES_KEY: &[u8] = b"writes";
 /// The size of redb's cache, in bytes. A record needs less.
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -95,9 +97,13 @@ pub(super) fn read_values<T>(
     get_rows(database, VALUES, |_, row| decode(row)).map_err(|error| explain(error, "read", path))
 }
 
-pub(super) fn read_batch(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
-    let rows = get_rows(database, BATCH, |_, row| row.to_vec());
-    Ok(rows.map_err(|error| explain(error, "read", path))?.pop())
+/// Returns the last batch, and the number of writes that the file has counted.
+pub(super) fn read_batch(database: &Database, path: &Path) -> Result<(Option<Vec<u8>>, u64)> {
+    let rows = get_rows(database, BATCH, |key, row| (key.to_vec(), row.to_vec()));
+    let mut rows = BTreeMap::from_iter(rows.map_err(|error| explain(error, "read", path))?);
+
+    let writes = rows.remove(WRITES_KEY).and_then(|row| row.try_into().ok());
+    Ok((rows.remove(BATCH_KEY), writes.map_or(0, u64::from_be_bytes)))
 }
 
 /// Replaces or removes rows, and replaces the batch if one is given. Only one row has to be in memory at a time.
@@ -106,10 +112,14 @@ pub(super) fn write_values<'a>(
     path: &Path,
     rows: impl Iterator<Item = (&'a [u8], Option<Vec<u8>>)>,
     batch: Option<Vec<u8>>,
+    writes: u64,
 ) -> Result<()> {
+    let batch = batch.map(|row| (BATCH_KEY, Some(row)));
+    let writes = (WRITES_KEY, Some(writes.to_be_bytes().to_vec()));
+
     let change = |transaction: &WriteTransaction| {
         change_rows(transaction, VALUES, rows)?;
-        change_rows(transaction, BATCH, batch.into_iter().map(|row| (&b""[..], Some(row))))
+        change_rows(transaction, BATCH, batch.into_iter().chain([writes]))
     };
     commit(database, path, Phases::Two, change).map_err(|error| explain(error, "write", path))
 }

@@ -1,7 +1,10 @@
 //! The stored form of a record, with its format, its owner and a checksum. The checksum also
 //! detects damage that redb's own checksums do not cover.
 
-use super::checksum::{seal, unseal};
+use super::{
+    checksum::{seal, unseal},
+    inventory::Inventory,
+};
 use crate::wire::{self, WireError, v1};
 use prost::Message as _;
 use roundelay_core::{Name, view::Record};
@@ -15,8 +18,9 @@ pub(super) const FORMAT: u32 = 6;
 pub(super) struct Envelope {
     pub(super) node: Name,
     pub(super) format: u32,
-    program: String,
-    record: Option<v1::Record>,
+    pub(super) program: String,
+    pub(super) record: Option<v1::Record>,
+    pub(super) inventory: Inventory,
 }
 
 /// The reason why bytes are not a valid envelope.
@@ -47,7 +51,14 @@ impl From<prost::DecodeError> for Unreadable {
 impl Envelope {
     pub(super) fn new(node: &Name, record: Option<&Record>) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
-        Self { node: node.clone(), format: FORMAT, program, record: record.map(wire::from_record) }
+        let record = record.map(wire::from_record);
+        Self {
+            node: node.clone(),
+            format: FORMAT,
+            program,
+            record,
+            inventory: Inventory::default(),
+        }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -56,19 +67,29 @@ impl Envelope {
             program: self.program.clone(),
             node: self.node.to_string(),
             record: self.record.as_ref().map(|record| record.encode_to_vec().into()),
+            completeness: wire::from_completeness(self.inventory.completeness),
+            value_writes: self.inventory.values,
+            job_writes: self.inventory.jobs,
         })
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
-        let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
+        let kept = v1::Kept::decode(kept)?;
+        let inventory = Inventory {
+            completeness: wire::to_completeness(kept.completeness),
+            values: kept.value_writes,
+            jobs: kept.job_writes,
+        };
+
+        let v1::Kept { format, program, node, record, .. } = kept;
         if format > FORMAT {
             return Err(Unreadable::Newer { program });
         }
 
         let node = Name::new(&node).map_err(|_| WireError::Field("name"))?;
         let record = record.map(v1::Record::decode).transpose()?;
-        Ok(Self { node, format, program, record })
+        Ok(Self { node, format, program, record, inventory })
     }
 
     pub(super) fn record(self) -> Result<Option<Record>, Unreadable> {

@@ -1,35 +1,28 @@
 //! Keeps the records of jobs in the data directory (J14).
 //!
 //! A thread appends the changed records to a journal, with one `fdatasync` for all that have arrived meanwhile. Some
-//! seconds later, and at the end, it writes a snapshot of all records and empties the journal. Records merge in any order,
-//! so a crash between those two steps does no harm.
+//! seconds later, and at the end, it replaces the journal by one that has each record once. Records merge in any order.
+
+mod format;
 
 use super::{
-    Result,
+    Result, Storage,
     batch_writer::{BatchWriter, Store},
-    checksum::{seal, unseal},
     dir_check::DirCheck,
-    failed, set_damaged_aside,
+    failed,
+    inventory::{Found, Kind, WriteCounter},
 };
 use crate::{
-    file,
+    file::{self, Staged},
     host::disk,
-    wire::{
-        jobs::{from_jobs, to_jobs},
-        v1,
-    },
+    os::identify,
 };
-use prost::Message as _;
-use roundelay_core::{
-    jobs::JOBS_MAX,
-    scheduler::{Job, Message},
-    tokenring::LockName,
-};
+use roundelay_core::{jobs::JOBS_MAX, scheduler::Job, tokenring::LockName};
 use std::{
     collections::BTreeSet,
     fs::{self, File},
-    io::{self, Write as _},
-    iter, mem,
+    io::{self, Seek as _, Write as _},
+    mem,
     path::{Path, PathBuf},
     sync::Arc,
     task::{Context, Poll, ready},
@@ -40,14 +33,11 @@ use tokio::{
     time::Instant,
 };
 
-/// Names the data in log lines.
-const CONTENT: &str = "the job records";
-/// The snapshot.
-pub(super) const FILE: &str = "jobs";
-/// Each entry has its length in four bytes, and then the format of the snapshot.
 pub(super) const JOURNAL: &str = "jobs.journal";
+/// Releases up to 0.2 have kept the older records in this file. The first write removes it.
+pub(super) const SNAPSHOT: &str = "jobs";
 
-const SNAPSHOT_DELAY: Duration = Duration::from_secs(5);
+const REWRITE_DELAY: Duration = Duration::from_secs(5);
 
 /// The files of a running node. Dropping them waits until the last change is written.
 pub(crate) struct JobFile {
@@ -68,29 +58,38 @@ struct Save {
 
 /// The state of the thread.
 struct Writer {
-    dir: PathBuf,
+    path: PathBuf,
     dir_check: DirCheck,
-    /// None until the first snapshot, and after an error, because the journal may then end with a part of an entry.
+    counter: WriteCounter,
+    /// None until the first rewrite, and after an error, because the journal may then end with a part of an entry.
     journal: Option<File>,
+    /// The device and the inode of that file.
+    identity: Option<(u64, u64)>,
     last: Save,
-    snapshot_due: Option<Instant>,
+    rewrite_due: Option<Instant>,
     report: UnboundedSender<(u64, bool)>,
 }
 
 impl JobFile {
-    pub(crate) fn open(dir: &Path, dir_check: DirCheck) -> Result<Self> {
-        let saved = load(dir)?;
+    pub(crate) fn open(storage: &Arc<Storage>, dir_check: DirCheck) -> Result<Self> {
+        let paths = [JOURNAL, SNAPSHOT].map(|name| storage.path.with_file_name(name));
+        let [path, snapshot] = &paths;
+        let (saved, found) = load(path, snapshot)?;
+        let counter = storage.take_stock(Kind::Jobs, &found, &paths)?;
+
         let (report, results) = unbounded_channel();
         let writer = Writer {
-            dir: dir.into(),
+            path: path.clone(),
             dir_check,
+            counter,
             journal: None,
+            identity: None,
             last: Save::default(),
-            snapshot_due: None,
+            rewrite_due: None,
             report,
         };
 
-        let writer = BatchWriter::start("roundelay-jobs", writer).map_err(failed("write", dir))?;
+        let writer = BatchWriter::start("roundelay-jobs", writer).map_err(failed("write", path))?;
         Ok(Self { saved, changed: BTreeSet::new(), results, writer })
     }
 
@@ -121,7 +120,7 @@ impl Store for Writer {
     type Error = super::StorageError;
 
     fn content(&self) -> &str {
-        CONTENT
+        Kind::Jobs.content()
     }
 
     fn add(&mut self, mut save: Save) {
@@ -130,17 +129,21 @@ impl Store for Writer {
     }
 
     fn write(&mut self, is_last: bool) -> Result<()> {
-        if self.last.changed.is_empty() && self.snapshot_due.is_none() {
+        if self.last.changed.is_empty() && self.rewrite_due.is_none() {
             return Ok(());
         }
 
-        let is_due = is_last || self.snapshot_due.is_some_and(|due| due <= Instant::now());
+        // An append is a single entry, so that a power cut can spoil only the last one.
+        let is_due = is_last
+            || self.last.changed.len() > JOBS_MAX
+            || self.rewrite_due.is_some_and(|due| due <= Instant::now());
         let journal = match self.journal.take().filter(|_| !is_due) {
             Some(journal) => self.append(journal)?,
-            None => self.write_snapshot()?,
+            None => self.rewrite()?,
         };
 
         self.dir_check.check()?;
+        self.counter.on_written()?;
         self.journal = Some(journal);
         self.last.changed.clear();
         Ok(())
@@ -152,7 +155,7 @@ impl Store for Writer {
     }
 
     fn due(&self) -> Option<Instant> {
-        self.snapshot_due
+        self.rewrite_due
     }
 }
 
@@ -160,70 +163,64 @@ impl Writer {
     fn append(&mut self, mut journal: File) -> Result<File> {
         let Save { changed, jobs, .. } = &self.last;
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
-        let entries = journal_entries(&changed.cloned().collect::<Vec<_>>());
+        let entry = format::encode(&changed.cloned().collect::<Vec<_>>(), self.counter.next());
 
-        let written = journal.write_all(&entries).and_then(|()| disk::sync_data(&journal));
-        written.map_err(failed("write", &self.dir.join(JOURNAL)))?;
-
-        self.snapshot_due.get_or_insert_with(|| Instant::now() + SNAPSHOT_DELAY);
-        Ok(journal)
-    }
-
-    /// Returns the new journal.
-    fn write_snapshot(&mut self) -> Result<File> {
-        let jobs = &self.last.jobs;
-        let path = self.dir.join(JOURNAL);
-
-        // A snapshot has at most `JOBS_MAX` records. The journal then has all records, before any leaves the snapshot.
-        let fits = jobs.len() <= JOBS_MAX;
-        if !fits {
-            file::replace(&path, &journal_entries(jobs)).map_err(failed("write", &path))?;
+        let end = journal.stream_position().map_err(failed("write", &self.path))?;
+        if let Err(error) = journal.write_all(&entry).and_then(|()| disk::sync_data(&journal)) {
+            // A part of the entry would make the next start doubt its records.
+            let _ = journal.set_len(end);
+            return Err(failed("write", &self.path)(error));
         }
 
-        let snapshot = self.dir.join(FILE);
-        let first = jobs.iter().take(JOBS_MAX).cloned().collect();
-        file::replace(&snapshot, &encode(&message(first))).map_err(failed("write", &snapshot))?;
+        // Another program has replaced the file, so the entry is in none that a start would read.
+        if identify(&self.path).ok() != self.identity {
+            return self.rewrite();
+        }
 
-        let opened =
-            if fits { file::create(&path) } else { file::options().append(true).open(&path) };
-        let journal = opened.map_err(failed("create", &path))?;
-        file::sync_name(&path).map_err(failed("create", &path))?;
+        self.rewrite_due.get_or_insert_with(|| Instant::now() + REWRITE_DELAY);
+        Ok(journal)
+    }
 
-        self.snapshot_due = None;
+    /// Replaces the journal by one with all records, and returns that.
+    fn rewrite(&mut self) -> Result<File> {
+        let path = &self.path;
+        let entries = format::encode(&self.last.jobs, self.counter.next());
+
+        let unfinished = path.with_added_extension("new");
+        let mut journal = file::create(&unfinished).map_err(failed("create", &unfinished))?;
+        let staged = Staged::write(&mut journal, unfinished, path, &entries);
+        staged.and_then(Staged::commit).map_err(failed("write", path))?;
+
+        let snapshot = path.with_file_name(SNAPSHOT);
+        if snapshot.exists() {
+            fs::remove_file(&snapshot).map_err(failed("remove", &snapshot))?;
+        }
+
+        self.identity = identify(path).ok();
+        self.rewrite_due = None;
         Ok(journal)
     }
 }
 
-fn journal_entries(jobs: &[Arc<Job>]) -> Vec<u8> {
-    let mut entries = Vec::new();
-    for jobs in jobs.chunks(JOBS_MAX) {
-        let body = encode(&message(jobs.to_vec()));
-        entries.extend((body.len() as u32).to_be_bytes());
-        entries.extend(body);
-    }
-    entries
-}
+/// Returns all records that can be read, and the state of their files.
+fn load(journal: &Path, snapshot: &Path) -> Result<(Vec<Arc<Job>>, Found)> {
+    let format::Content { jobs, writes, is_torn, is_damaged } =
+        format::decode(&read(journal)?.unwrap_or_default());
+    let snapshot = read(snapshot)?.map(|bytes| format::decode_snapshot(&bytes));
 
-fn load(dir: &Path) -> Result<Vec<Arc<Job>>> {
-    // A journal without a snapshot belongs to a group that an earlier version has set aside.
-    let path = dir.join(FILE);
-    let Some(snapshot) = read(&path)? else { return Ok(Vec::new()) };
-
-    let snapshot = decode(&snapshot);
-    if snapshot.is_none() {
-        set_damaged_aside(&path, CONTENT, "their checksum is wrong")?;
+    // An earlier release has left such a journal behind when it set a group aside.
+    if snapshot.is_none() && writes == 0 {
+        return Ok((Vec::new(), Found::Nothing));
     }
 
-    // A crash can leave a part of an entry at the end. That one was never confirmed.
-    let journal = read(&dir.join(JOURNAL))?.unwrap_or_default();
-    let mut rest = &journal[..];
-    let entries = iter::from_fn(|| {
-        let (length, tail) = rest.split_first_chunk()?;
-        let (entry, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        rest = tail;
-        decode(entry)
-    });
-    Ok(snapshot.into_iter().chain(entries).flatten().collect())
+    let found = if is_damaged || snapshot == Some(None) {
+        Found::Damaged("a checksum is wrong".into())
+    } else if is_torn {
+        Found::Torn(writes)
+    } else {
+        Found::Intact(writes)
+    };
+    Ok(([snapshot.flatten().unwrap_or_default(), jobs].concat(), found))
 }
 
 fn read(path: &Path) -> Result<Option<Vec<u8>>> {
@@ -233,115 +230,5 @@ fn read(path: &Path) -> Result<Option<Vec<u8>>> {
     }
 }
 
-/// The file contains the same message that members use to exchange records.
-fn message(records: Vec<Arc<Job>>) -> Message {
-    Message::new(0, 0, false, records)
-}
-
-fn encode(message: &Message) -> Vec<u8> {
-    seal(&from_jobs(message))
-}
-
-fn decode(bytes: &[u8]) -> Option<Vec<Arc<Job>>> {
-    let jobs = v1::Jobs::decode(unseal(bytes)?).ok()?;
-    let message = to_jobs(jobs).ok()?;
-    Some(message.jobs)
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wire::tests::random::check;
-    use roundelay_core::jobs::Record;
-
-    #[test]
-    fn fuzz_damaged_file_yields_no_other_records() {
-        check(1_000, |random| {
-            let records = random.jobs().jobs;
-            let bytes = encode(&message(records.clone()));
-            assert_eq!(decode(&bytes).as_ref(), Some(&records));
-
-            // An empty list lets the records of the other members take over, as no file does.
-            let found = decode(&random.corrupt(&bytes)).unwrap_or_default();
-            assert!(found.is_empty() || found == records, "{found:?}");
-        });
-    }
-
-    #[test]
-    fn fuzz_accepted_records_can_be_saved_again() {
-        check(1_000, |random| {
-            let bytes = encode(&message(random.jobs().jobs));
-            let body = random.corrupt(unseal(&bytes).unwrap());
-            let resealed = [&crc32fast::hash(&body).to_be_bytes()[..], &body].concat();
-
-            if let Some(records) = decode(&resealed) {
-                assert_eq!(decode(&encode(&message(records.clone()))), Some(records));
-            }
-        });
-    }
-
-    fn opened(dir: &Path) -> JobFile {
-        JobFile::open(dir, DirCheck::new(dir, false)).unwrap()
-    }
-
-    fn job(name: &str, forgotten: u64) -> Arc<Job> {
-        Arc::new(Record { forgotten, ..Record::new(LockName::new(name).unwrap()) }.into())
-    }
-
-    /// Changes one of two jobs, and returns whether that is saved.
-    fn change(file: &mut JobFile, number: u64) -> bool {
-        let jobs = [job("a", number), job("b", 1)];
-        file.note_changed(vec![jobs[0].name.clone()]);
-        file.flush(number, jobs.iter());
-        iter::from_fn(|| file.results.blocking_recv()).find(|it| it.0 == number).unwrap().1
-    }
-
-    #[test]
-    fn confirmed_change_survives_a_crash_and_reaches_the_snapshot() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut file = opened(dir.path());
-        assert!(change(&mut file, 1) && change(&mut file, 2));
-
-        let mut journal = File::options().append(true).open(dir.path().join(JOURNAL)).unwrap();
-        journal.write_all(&[0, 0, 0, 9, 1]).unwrap();
-        assert_eq!(load(dir.path()).unwrap(), [job("a", 1), job("b", 1), job("a", 2)]);
-
-        drop(file);
-        assert_eq!(load(dir.path()).unwrap(), [job("a", 2), job("b", 1)]);
-    }
-
-    #[test]
-    fn records_beyond_the_limit_stay_in_the_journal() {
-        let dir = tempfile::tempdir().unwrap();
-        let jobs: Vec<_> = (0..=JOBS_MAX).map(|number| job(&format!("{number:04}"), 1)).collect();
-
-        let mut file = opened(dir.path());
-        file.note_changed(vec![jobs[0].name.clone()]);
-        file.flush(1, jobs.iter());
-        drop(file);
-
-        assert_eq!(load(dir.path()).unwrap(), [&jobs[..JOBS_MAX], &jobs].concat());
-    }
-
-    #[test]
-    fn failed_save_is_reported_and_repeated() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut file = opened(dir.path());
-        let obstacle = dir.path().join("jobs.new");
-        fs::create_dir(&obstacle).unwrap();
-        assert!(!change(&mut file, 1));
-
-        fs::remove_dir(obstacle).unwrap();
-        while file.results.blocking_recv().unwrap() != (1, true) {}
-        assert_eq!(load(dir.path()).unwrap().len(), 2);
-    }
-
-    #[test]
-    fn damaged_file_is_set_aside() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(FILE), "no records").unwrap();
-
-        assert_eq!(opened(dir.path()).take_saved(), []);
-        assert!(dir.path().join("jobs.damaged").exists());
-    }
-}
+mod tests;

@@ -6,7 +6,7 @@ mod holds;
 use super::{
     backend::{explain, settings},
     checksum::seal,
-    envelope::{Envelope, Unreadable},
+    envelope::{Envelope, FORMAT, Unreadable},
     *,
 };
 use crate::{
@@ -52,7 +52,14 @@ impl Storage {
         let path = PathBuf::from(FILE);
         let opened = settings().create_with_backend(disk.powered(power));
         let database = opened.map_err(|error| explain(error.into(), "open", &path))?;
-        Ok(Self { database, node: name("p1"), path, lock: None, content: Mutex::default() })
+        Ok(Self {
+            database,
+            node: name("p1"),
+            path,
+            lock: None,
+            content: Mutex::default(),
+            inventory: Mutex::default(),
+        })
     }
 
     /// Creates a disk with an empty record.
@@ -63,6 +70,15 @@ impl Storage {
         drop(storage);
         disk
     }
+}
+
+/// Opens a data directory of `p1`.
+pub(super) fn storage(dir: &Path) -> Arc<Storage> {
+    Arc::new(Storage::open(dir, &name("p1")).unwrap())
+}
+
+pub(super) fn any_record() -> Record {
+    Random::new(0).record()
 }
 
 /// Opens the storage of `p1` on a disk with this power supply.
@@ -231,7 +247,7 @@ fn arbitrary_record_is_refused() {
 }
 
 fn kept() -> v1::Kept {
-    v1::Kept { format: 1, program: "9.9.9".into(), node: "p1".into(), record: None }
+    v1::Kept { format: 1, program: "9.9.9".into(), node: "p1".into(), ..<_>::default() }
 }
 
 fn read(kept: v1::Kept) -> std::result::Result<Option<Record>, Unreadable> {

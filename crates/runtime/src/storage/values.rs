@@ -1,13 +1,14 @@
 //! Keeps the values of topics in the data directory, for a restart of all nodes.
 //!
-//! A thread writes the changes. The other nodes have the same values, so a damaged file does not stop this one.
+//! A thread writes the changes. The other nodes have the same values, so this one fetches them again if its file is damaged.
 
 use super::{
-    StorageError, backend,
+    Storage, StorageError, backend,
     batch_writer::{BatchWriter, Store},
     checksum::{seal, unseal},
     dir_check::DirCheck,
-    failed, set_damaged_aside,
+    failed,
+    inventory::{Found, Kind, WriteCounter},
 };
 use crate::{
     file,
@@ -41,8 +42,6 @@ use tokio::{
     time::Instant,
 };
 
-/// Names the data in log lines.
-const CONTENT: &str = "the retained values";
 /// The file exists once a topic has had a value.
 pub(super) const FILE: &str = "values.redb";
 /// How long changes wait for a batch or a confirmation. In a busy group, the next batch follows right after the values of
@@ -83,6 +82,7 @@ enum Job {
 struct Writer {
     path: PathBuf,
     dir_check: DirCheck,
+    counter: WriteCounter,
     /// None before the first write, and after an error.
     database: Option<backend::Database>,
     unsaved: BTreeMap<Topic, Option<Arc<Value>>>,
@@ -97,21 +97,20 @@ struct Writer {
 }
 
 impl ValueFile {
-    pub(crate) fn open(dir: &Path, dir_check: DirCheck) -> Result<Self, StorageError> {
-        let path = dir.join(FILE);
-        let saved = match load(&path) {
-            Err(StorageError::Damaged { reason, .. }) => {
-                set_damaged_aside(&path, CONTENT, &reason)?;
-                Saved::default()
-            }
+    pub(crate) fn open(storage: &Arc<Storage>, dir_check: DirCheck) -> Result<Self, StorageError> {
+        let path = storage.path.with_file_name(FILE);
+        let (saved, found) = match load(&path) {
+            Err(StorageError::Damaged { reason, .. }) => (Saved::default(), Found::Damaged(reason)),
             loaded => loaded?,
         };
+        let counter = storage.take_stock(Kind::Values, &found, std::slice::from_ref(&path))?;
 
         let (reports, durable) = unbounded_channel();
         let is_failing = Arc::default();
         let writer = Writer {
             path: path.clone(),
             dir_check,
+            counter,
             database: None,
             unsaved: BTreeMap::new(),
             due: None,
@@ -173,7 +172,7 @@ impl Store for Writer {
     type Error = StorageError;
 
     fn content(&self) -> &str {
-        CONTENT
+        Kind::Values.content()
     }
 
     fn add(&mut self, job: Job) {
@@ -203,9 +202,10 @@ impl Store for Writer {
         let batch = self.batch.as_ref().map(|batch| seal(&from_batch(batch)));
 
         let database = self.database.take().map_or_else(|| open(&self.path), Ok)?;
-        backend::write_values(&database, &self.path, rows, batch)?;
+        backend::write_values(&database, &self.path, rows, batch, self.counter.next())?;
         self.database = Some(database);
         self.dir_check.check()?;
+        self.counter.on_written()?;
         self.unsaved.clear();
         self.due = None;
         Ok(())
@@ -245,9 +245,9 @@ fn open(path: &Path) -> Result<backend::Database, StorageError> {
     backend::open(path)
 }
 
-fn load(path: &Path) -> Result<Saved, StorageError> {
+fn load(path: &Path) -> Result<(Saved, Found), StorageError> {
     if !path.try_exists().map_err(failed("read", path))? {
-        return Ok(Saved::default());
+        return Ok((Saved::default(), Found::Nothing));
     }
 
     let database = backend::open(path)?;
@@ -259,16 +259,19 @@ fn load(path: &Path) -> Result<Saved, StorageError> {
     let values = rows.into_iter().collect::<Option<_>>().ok_or_else(damaged)?;
 
     let decode = |row: Vec<u8>| to_batch(&v1::ValueBatch::decode(unseal(&row)?).ok()?).ok();
-    let row = backend::read_batch(&database, path)?;
+    let (row, writes) = backend::read_batch(&database, path)?;
     let batch = row.map(|row| decode(row).ok_or_else(damaged)).transpose()?;
-    Ok(Saved { values, batch })
+    Ok((Saved { values, batch }, Found::Intact(writes)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::name;
-    use roundelay_core::values::{Round, Version};
+    use crate::{storage::tests::storage, testing::name};
+    use roundelay_core::{
+        change::Completeness,
+        values::{Round, Version},
+    };
     use std::fs;
     use tokio::sync::oneshot;
 
@@ -279,7 +282,7 @@ mod tests {
     }
 
     fn opened(dir: &Path) -> ValueFile {
-        ValueFile::open(dir, DirCheck::new(dir, false)).unwrap()
+        ValueFile::open(&storage(dir), DirCheck::new(dir, false)).unwrap()
     }
 
     fn confirmed(file: &ValueFile) -> Result<(), String> {
@@ -362,11 +365,35 @@ mod tests {
     }
 
     #[test]
-    fn damaged_file_is_set_aside() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(FILE), "not a database").unwrap();
+    fn lost_file_leaves_the_directory_incomplete() {
+        let damages: [fn(&Path, &[u8]); 4] = [
+            |path, _| fs::write(path, "not a database").unwrap(),
+            |path, _| fs::write(path, "").unwrap(),
+            |path, _| fs::remove_file(path).unwrap(),
+            |path, older| fs::write(path, older).unwrap(),
+        ];
 
-        assert_eq!(opened(dir.path()).take_saved().values, []);
-        assert!(dir.path().join("values.redb.damaged").exists());
+        for (index, damage) in damages.into_iter().enumerate() {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join(FILE);
+            opened(dir.path()).save(value("a", 1, Some("old")));
+            let older = fs::read(&path).unwrap();
+
+            let directory = storage(dir.path());
+            let file = ValueFile::open(&directory, DirCheck::new(dir.path(), false)).unwrap();
+            file.save(value("a", 2, Some("new")));
+            drop(file);
+            directory.save(&crate::storage::tests::any_record()).unwrap();
+            assert_eq!(directory.completeness(), Completeness::Complete);
+            drop(directory);
+
+            // A new file must not hide the loss from the next start.
+            damage(&path, &older);
+            opened(dir.path()).save(value("b", 1, Some("later")));
+            drop(opened(dir.path()));
+
+            assert_eq!(storage(dir.path()).completeness(), Completeness::Lacking, "{index}");
+            assert_eq!(dir.path().join("values.redb.damaged").exists(), index < 2);
+        }
     }
 }

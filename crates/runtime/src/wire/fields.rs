@@ -4,6 +4,7 @@ use super::v1;
 use bytes::Bytes;
 use roundelay_core::{
     InstanceId, Member, Name, NodeId, View,
+    change::Completeness,
     tokenring::{self, Kind, LockName, Mode, PERMITS_MAX, Taken},
     view::MEMBERS_MAX,
 };
@@ -207,4 +208,21 @@ fn to_slot(slot: u32) -> Checked<u16> {
 
 pub(super) fn from_slots(slots: &[u16]) -> Vec<u32> {
     slots.iter().copied().map(u32::from).collect()
+}
+
+pub(crate) fn from_completeness(completeness: Completeness) -> i32 {
+    i32::from(match completeness {
+        Completeness::Complete => v1::Completeness::Complete,
+        Completeness::Doubtful => v1::Completeness::Doubtful,
+        Completeness::Lacking => v1::Completeness::Lacking,
+    })
+}
+
+/// A node vouches for nothing with an unknown value.
+pub(crate) fn to_completeness(number: i32) -> Completeness {
+    match v1::Completeness::try_from(number) {
+        Ok(v1::Completeness::Complete) => Completeness::Complete,
+        Ok(v1::Completeness::Doubtful) => Completeness::Doubtful,
+        Ok(v1::Completeness::Lacking) | Err(_) => Completeness::Lacking,
+    }
 }

@@ -81,6 +81,7 @@ impl Service {
             refusal: storage::exclusion(&calls.node).await.filter(|_| is_joining),
             weak_members: plan.and_then(|plan| storage::weak_members(&plan)),
             delayed_heartbeats: calls.node.delayed_heartbeats().await,
+            awaits_data: calls.node.brief_status().await.change.is_some_and(|it| it.awaits_data),
             stuck,
             subscribers,
             mismatches: calls.node.mismatches(),

@@ -86,14 +86,18 @@ fn deleted_file_stops_the_agent_and_damaged_file_is_reported() {
     group.remove(0).wait_error("values.redb");
 
     fs::write(&file, "damaged").unwrap();
-    group.join(0, DISK);
+    group.start(0, DISK);
     group.wait_output(0, "doctor", "has set aside values.redb.damaged");
+
+    group.wait_output(0, "doctor", "jobs may run again: roundelay force");
+    group.run(0, "force").reports(0, "values may be old or missing");
+    group.ok(0, "set config two");
 }
 
 #[test]
 fn agent_stays_if_the_receiver_dies_before_it_saves() {
     let mut group = Group::listed(2, DISK);
-    group.dir.shell("mkdir web2/values.redb.new web2/jobs.new");
+    group.dir.shell("mkdir web2/values.redb.new web2/jobs.journal.new");
     group.run(0, JOB).reports(1, "");
     group.run(0, "leave").reports(1, "has saved all job records");
 

@@ -138,5 +138,5 @@ fn doctor_warns_of_old_data_beside_an_empty_member() {
     start(&mut group, 0..2);
 
     let advice = wait_advice(&group, 0, "data is lost: roundelay force --dead web2");
-    assert!(advice.contains("have older data"), "{advice}");
+    assert!(advice.contains("continue with the data of a former member"), "{advice}");
 }

@@ -95,6 +95,7 @@ impl Group {
             | change::Event::JoinRefused(_)
             | change::Event::Split { .. }
             | change::Event::GaveWay { .. }
+            | change::Event::Completeness(_)
             | change::Event::ForceRefused(_) => {}
         }
     }

@@ -89,6 +89,7 @@ impl Group {
             | Command::DiskTested(_)
             | Command::DiskFailed(_)
             | Command::DiskFull(_)
+            | Command::Incomplete(_)
             | Command::Stalled(_)
             | Command::Leave => {}
         }
@@ -170,7 +171,7 @@ impl Group {
     ) {
         self.update_branch(cx);
         let decided = self.decided_branch(&message);
-        let is_excluded = |branch| self.rivals.excludes(branch, self.local(cx));
+        let is_excluded = |branch| self.rivals.diverges(branch);
         if self.rivals.has_diverged(from) || decided.as_ref().is_some_and(is_excluded) {
             return;
         }

@@ -43,7 +43,7 @@ impl Group {
             has_peer: self.has_own_peer(),
             has_quorum: change.reaches_quorum(),
             hears_all: change.is_steady(),
-            is_settled: change.is_settled(),
+            is_settled: change.is_settled() && change.are_all_complete(),
             has_disk: saves_holds && !lacks_disk(change.config().life),
             is_leaving: self.leaving != Leaving::No,
             end: position.filter(|_| self.is_drained() && !is_changing),

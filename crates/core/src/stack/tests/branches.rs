@@ -151,6 +151,20 @@ fn old_copy_does_not_win_by_a_crash_loop() {
 }
 
 #[test]
+fn member_from_before_the_known_history_gives_way() {
+    let mut group = group(3, 1);
+    group.kill(2);
+    group.run(3000 * MS);
+    for _ in 0..70 {
+        group.kill(1);
+        (0..2).for_each(|i| reboot(&mut group, i, 3));
+    }
+
+    reboot(&mut group, 2, 3);
+    assert_eq!(meet(&mut group), [2]);
+}
+
+#[test]
 fn node_that_gave_way_creates_no_group() {
     let mut group = group(2, 1);
     isolate(&mut group, 1, 2);

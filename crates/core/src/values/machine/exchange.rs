@@ -1,5 +1,4 @@
-//! Exchanges the table of a member with those of all other members (K10). The sequencer of a view begins with that, and so
-//! does a second member that a witness is to vouch for.
+//! Exchanges the table of a member with those of all other members (K10). The sequencer of a view begins with that.
 
 use super::{Values, is_saved};
 use crate::{
@@ -23,8 +22,7 @@ pub(super) struct Exchanges {
     requested: u64,
     finished: u64,
     round: Option<Round>,
-    /// How many rounds a copy and the sequencer still need, if they have asked in this view.
-    copy_rounds: Option<u8>,
+    /// How many rounds the sequencer still needs, if it has asked in this view.
     levelling_rounds: Option<u8>,
     /// The requests of other members that have no final answer yet.
     owed: BTreeMap<NodeId, Owed>,
@@ -82,13 +80,8 @@ impl Exchanges {
 
         // Answers count for one view. The members that remain are asked again.
         self.round = None;
-        self.copy_rounds = None;
         self.levelling_rounds = None;
         self.owed.clear();
-    }
-
-    pub(super) fn has_copy(&self) -> bool {
-        self.copy_rounds == Some(0)
     }
 
     /// Whether all members have the values that any of them had at [`Values::request_levelling`].
@@ -110,18 +103,11 @@ impl Exchanges {
     }
 
     fn needs_round(&self) -> bool {
-        self.finished < self.requested || self.copy_rounds.max(self.levelling_rounds) > Some(0)
+        self.finished < self.requested || self.levelling_rounds > Some(0)
     }
 }
 
 impl Values {
-    /// Begins to copy the values that the other one of two members has now, once per view (W2).
-    pub(crate) fn request_copy(&mut self, cx: &mut Cx<'_>) {
-        self.exchanges.copy_rounds.get_or_insert(LEVELLING_ROUNDS);
-        self.advance_exchanges(cx);
-        self.advance_sequence(cx);
-    }
-
     pub(super) fn request_levelling(&mut self, cx: &mut Cx<'_>) {
         // The answers in an open round may be older than this request.
         self.exchanges.round = None;
@@ -266,8 +252,7 @@ impl Values {
         self.exchanges.finished = round.ticket;
         self.exchanges.round = None;
 
-        let Exchanges { copy_rounds, levelling_rounds, .. } = &mut self.exchanges;
-        for left in copy_rounds.iter_mut().chain(levelling_rounds) {
+        if let Some(left) = &mut self.exchanges.levelling_rounds {
             *left = left.saturating_sub(1);
         }
 

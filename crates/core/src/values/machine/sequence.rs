@@ -16,7 +16,7 @@ mod draft;
 mod requests;
 mod sequencer;
 
-use super::Values;
+use super::{Values, is_saved};
 use crate::{
     gossip::Topic,
     id::NodeId,
@@ -60,6 +60,8 @@ struct Member {
     accepted: u64,
     proposer: NodeId,
     committed: u64,
+    /// The last change of the table at the first round, which follows the levelling.
+    levelled_at: Option<u64>,
     /// Set once a member has submitted anything to this one.
     sequencer: Option<Sequencer>,
     /// The steps that this member has sent to itself. It takes them within the same input.
@@ -126,6 +128,7 @@ impl Sequence {
             accepted: 0,
             proposer: id,
             committed: 0,
+            levelled_at: None,
             sequencer: None,
             own_steps: VecDeque::new(),
         });
@@ -184,6 +187,25 @@ impl Sequence {
 }
 
 impl Values {
+    /// Asks for the first round of this view, which brings all confirmed values (K15).
+    pub(crate) fn request_copy(&mut self, cx: &mut Cx<'_>) {
+        let has_no_round = self.sequence.member.as_ref().is_some_and(|it| it.accepted == 0);
+        if has_no_round && !self.sequence.requests.has_submission() {
+            self.sequence.requests.ask_for_round();
+            self.advance_sequence(cx);
+        }
+    }
+
+    /// Whether the levelled table and the first batch of this view are on the own disk.
+    ///
+    /// This needs no commit, which would wait for the disks of all other members. Later changes do not delay it either.
+    pub(crate) fn has_copy(&self) -> bool {
+        self.sequence.member.as_ref().is_some_and(|member| {
+            let has_batch = member.accepted > 1 || !self.sequence.is_batch_unsaved;
+            has_batch && member.levelled_at.is_some_and(|change| is_saved(self.saved, change))
+        })
+    }
+
     pub(super) fn on_step(&mut self, from: NodeId, view: u64, step: Step, cx: &mut Cx<'_>) {
         // Once a member has told a later view its last batch, it must not help an earlier view to commit another one.
         let is_for_member = |it: &&mut Member| it.view == view && it.keepers.contains(&from);
@@ -230,6 +252,7 @@ impl Values {
         };
         member.accepted += 1;
         member.proposer = from;
+        member.levelled_at.get_or_insert(self.table.end());
         if let Some(outcomes) = outcomes {
             requests.on_outcomes(outcomes);
         }

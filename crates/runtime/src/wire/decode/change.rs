@@ -2,8 +2,8 @@
 
 use crate::wire::{
     fields::{
-        Checked, IfKnown, check, required, to_instance, to_kind, to_lock_name, to_name,
-        to_position, to_received, to_slots, to_taken, to_vector, to_view,
+        Checked, IfKnown, check, required, to_completeness, to_instance, to_kind, to_lock_name,
+        to_name, to_position, to_received, to_slots, to_taken, to_vector, to_view,
     },
     holds::STORED_TABLE_BYTES_MAX,
     v1,
@@ -11,7 +11,7 @@ use crate::wire::{
 use roundelay_core::{
     InstanceId, NodeId,
     branch::Branch,
-    change::{Body as Core, Claim, Condition, JoinRefusal, Message, Report},
+    change::{Body as Core, Claim, Condition, Flags, JoinRefusal, Message, Report},
     multicast::{self, Cut, Pace},
     tokenring::{self, LockName, Permits, Placed, Placement, Sent},
     view::{Ballot, MEMBERS_MAX, Record, Recovery, Value},
@@ -190,7 +190,7 @@ fn to_placed(token: &v1::PlacedToken, members: usize) -> Checked<Placed> {
 fn to_report(report: v1::Report) -> Checked<Report> {
     Ok(Report {
         life: report.life.map(|id| to_instance(&id)).transpose()?,
-        leaves: report.leaves,
+        flags: Flags::new(report.leaves, to_completeness(report.completeness)),
         order: report.order.map(to_order_report).transpose()?,
         lock: report.lock.map(to_lock_report).transpose()?,
         ceiling: report.ceiling,

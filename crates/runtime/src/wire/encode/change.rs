@@ -1,7 +1,10 @@
 //! Encodes messages of view changes.
 
 use crate::wire::{
-    fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
+    fields::{
+        from_completeness, from_instance, from_kind, from_received, from_slots, from_taken,
+        from_view,
+    },
     v1,
 };
 use roundelay_core::{
@@ -122,7 +125,8 @@ fn from_placement(placement: &Placement) -> v1::Placement {
 fn from_report(report: &Report) -> v1::Report {
     v1::Report {
         life: report.life.map(from_instance),
-        leaves: report.leaves,
+        leaves: report.leaves(),
+        completeness: from_completeness(report.completeness()),
         order: report.order.as_ref().map(from_order_report),
         lock: report.lock.as_ref().map(from_lock_report),
         ceiling: report.ceiling,

@@ -112,7 +112,9 @@ impl Random {
         let instance = self.maybe(Self::instance);
         let lock = self.maybe(Self::lock_report);
 
-        Report { life: instance, leaves: self.flag(), order, lock, ceiling: self.number() }
+        let completeness = crate::wire::to_completeness(self.below(3) as i32);
+        let flags = roundelay_core::change::Flags::new(self.flag(), completeness);
+        Report { life: instance, flags, order, lock, ceiling: self.number() }
     }
 
     fn known(&mut self) -> Known {
