@@ -4,11 +4,13 @@
 
 mod agent;
 mod commands;
+mod damage;
 mod lists;
 mod setup;
 mod steps;
 
 pub(crate) use commands::{Program, calls, connect, http_get};
+pub(crate) use damage::{Damage, JOBS, RECORD, VALUES};
 pub(crate) use lists::DNS_NAME;
 pub(crate) use setup::{List, Plant, Setup, Storage, TINY_STORES};
 

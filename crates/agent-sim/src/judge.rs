@@ -76,6 +76,11 @@ impl Judge {
     }
 
     pub(crate) fn record(&self, machine: &str, fact: Fact) {
+        // Only `force` may turn damaged files into a loss.
+        if fact == Fact::Forced && self.has(Fact::DamagedFile) {
+            self.add(GROUP, Fact::HalfLostData(Excuse::DisksLost));
+        }
+
         self.members().on_fact(machine, fact);
         self.add(machine, fact);
         self.note_consequences();
@@ -256,8 +261,14 @@ impl Judge {
 
         match members.excuse_lost_data() {
             Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
+            None if members.lacks_intact_copy() => Some(Excuse::NeedsForce),
             excuse => excuse.or(members.excuse_standstill(None, is_durable)),
         }
+    }
+
+    /// Whether each member that had all values and job records has lost some.
+    pub(crate) fn lacks_intact_copy(&self) -> bool {
+        self.members().lacks_intact_copy()
     }
 
     /// Returns the members that have lost their data, if the others cannot be sure to outvote them.
@@ -316,7 +327,8 @@ impl Judge {
         saving: &Range<Duration>,
     ) -> bool {
         let since = self.since(saving.start);
-        let is_lost = |name| since.iter().any(|it| it.fact == Fact::LostData && it.machine == name);
+        let is_loss = |fact| matches!(fact, Fact::LostData | Fact::DamagedFile);
+        let is_lost = |name| since.iter().any(|it| is_loss(it.fact) && it.machine == name);
 
         since.iter().all(|it| !saving.contains(&it.time))
             && !machines.iter().map(String::as_str).all(is_lost)

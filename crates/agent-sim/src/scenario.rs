@@ -2,7 +2,7 @@
 
 use crate::{
     dice::Dice,
-    fleet::{Plant, STOP_STEPS, Setup},
+    fleet::{Damage, JOBS, Plant, RECORD, STOP_STEPS, Setup, VALUES},
     judge::Outcome,
     secs,
     trial::Trial,
@@ -27,6 +27,8 @@ enum Fault {
     /// A machine fails for good, and a new one arrives.
     Destroy,
     LoseDisk,
+    /// A power cut, after which one file is damaged, missing or empty.
+    DamageFile,
     Partition,
     BrokenLink,
     /// One machine loses its peers one after the other.
@@ -39,7 +41,7 @@ enum Fault {
     FullDisk,
 }
 
-const FAULTS: [Fault; 22] = [
+const FAULTS: [Fault; 23] = [
     Fault::TerminateAll,
     Fault::Terminate,
     Fault::Terminate,
@@ -52,6 +54,7 @@ const FAULTS: [Fault; 22] = [
     Fault::Replace,
     Fault::Destroy,
     Fault::LoseDisk,
+    Fault::DamageFile,
     Fault::Partition,
     Fault::Partition,
     Fault::BrokenLink,
@@ -141,7 +144,7 @@ impl Scenario {
         let victims = match fault {
             Fault::TerminateAll => self.trial.fleet.present(),
             // These leave little to check if they hit all machines, so that is rarer.
-            Fault::Destroy | Fault::LoseDisk | Fault::PacketLoss => {
+            Fault::Destroy | Fault::LoseDisk | Fault::DamageFile | Fault::PacketLoss => {
                 min_by_key(self.victims(), self.victims(), Vec::len)
             }
             _ => self.victims(),
@@ -179,6 +182,7 @@ impl Scenario {
                     fleet.discard(at);
                 }
                 Fault::LoseDisk => fleet.erase(at),
+                Fault::DamageFile => self.damage_file(at),
                 Fault::Partition => return fleet.cut_off(&victims[..victims.len().div_ceil(2)]),
                 Fault::BrokenLink => {
                     let ends = self.dice.sample(fleet.present(), 2);
@@ -210,6 +214,11 @@ impl Scenario {
             self.trial.break_lock(at);
             self.trial.fleet.wait(self.dice.time(&[200, 400]));
         }
+    }
+
+    fn damage_file(&mut self, at: usize) {
+        let name = self.dice.pick(&[VALUES, VALUES, JOBS, JOBS, RECORD]);
+        self.trial.fleet.damage(at, name, self.dice.pick(&Damage::ALL));
     }
 
     fn fade(&mut self, at: usize) {

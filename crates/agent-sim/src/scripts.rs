@@ -3,6 +3,7 @@
 mod audiences;
 mod call_limits;
 mod crontabs;
+mod damage;
 mod doctor;
 mod durable;
 mod durations;

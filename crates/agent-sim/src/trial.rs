@@ -156,7 +156,8 @@ impl Trial {
             if self.excuse_no_group().is_some() {
                 break;
             }
-            let needs_force = judge.if_forgotten().is_none() && !judge.missed_members().is_empty();
+            let lacks_data = !judge.missed_members().is_empty() || judge.lacks_intact_copy();
+            let needs_force = judge.if_forgotten().is_none() && lacks_data;
             if needs_force && !self.force() {
                 return false;
             }

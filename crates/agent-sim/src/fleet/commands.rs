@@ -183,9 +183,10 @@ impl Fleet {
     /// Returns the `force` line that `doctor` prints on a machine, and where to run it.
     pub(crate) fn advised_force(&mut self, at: usize) -> Option<(usize, v1::ForceRequest)> {
         let lines = self.doctor(at).ok()?;
-        let (_, line) = lines.iter().find_map(|line| line.split_once("roundelay force --dead "))?;
+        let (_, line) = lines.iter().find_map(|line| line.rsplit_once(": roundelay force"))?;
 
-        let dead = line.split(' ').next()?.split(',').map(String::from).collect();
+        let names = line.strip_prefix(" --dead ").and_then(|rest| rest.split(' ').next());
+        let dead = names.into_iter().flat_map(|it| it.split(',')).map(String::from).collect();
         let request =
             v1::ForceRequest { dead, anyway: line.contains("--anyway"), ..<_>::default() };
 

@@ -13,6 +13,8 @@ pub(crate) enum Fact {
     Impaired(Impairment),
     /// Its disk is gone, or its agent has ended without one.
     LostData,
+    /// A file with its values or job records is damaged, missing or empty.
+    DamagedFile,
     AskedToStop,
     AskedToLeave,
     /// Its agent has handed over its data in a stop, and no longer renews the holds that outlast it.

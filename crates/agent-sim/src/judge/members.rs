@@ -35,6 +35,8 @@ pub(super) struct Members {
     with_memory: Names,
     /// The machines that have been members, and have not lost their data since.
     pub(super) with_data: Names,
+    /// The machines that have lost their values or job records, and may not have fetched them again.
+    damaged: Names,
     /// The healthy machines that a group of four or more has removed while it kept a member with a bad network.
     pushed_out: Names,
 }
@@ -104,6 +106,7 @@ impl Members {
         match fact {
             Fact::Stopped | Fact::Crashed => _ = self.with_memory.remove(machine),
             Fact::LostData => _ = self.with_data.remove(machine),
+            Fact::DamagedFile => _ = self.damaged.insert(machine.into()),
             _ => {}
         }
     }
@@ -112,6 +115,7 @@ impl Members {
         self.machines.forget_requests();
         self.of_round = self.names.clone();
         self.pushed_out.clear();
+        self.damaged.clear();
 
         let is_trio = self.witness.is_some() && self.names.len() == 3;
         self.trio = if is_trio { Trio::new(self.names.clone()) } else { Trio::default() };
@@ -120,7 +124,8 @@ impl Members {
     /// Notes what the last change and the passing time have done.
     pub(super) fn update(&mut self) {
         self.machines.update();
-        self.trio.update(&self.machines, &self.with_data);
+        let intact = self.intact();
+        self.trio.update(&self.machines, &intact);
 
         let members = &self.names & &self.with_memory;
         self.behind.retain(|name, since| {
@@ -128,6 +133,8 @@ impl Members {
             let has_donor = members.contains(name) && members.iter().any(is_donor);
             !has_donor || trace::now() < *since + CATCH_UP_MAX
         });
+        self.damaged.retain(|name| !members.contains(name) || self.behind.contains_key(name));
+
         let outvoted = self.outvoted();
         self.behind.extend(outvoted.into_iter().map(|name| (name, trace::now())));
 
@@ -150,6 +157,13 @@ impl Members {
     /// Returns the members that have lost their data.
     pub(super) fn blank(&self) -> Names {
         &self.names - &self.with_data
+    }
+
+    /// Whether a member has a damaged file, and no other one is certain to have its content.
+    pub(super) fn lacks_intact_copy(&self) -> bool {
+        let mut copies = self.names.intersection(&self.with_data);
+        !self.names.is_disjoint(&self.damaged)
+            && copies.all(|name| self.damaged.contains(name) || self.is_behind(name))
     }
 
     /// Returns the members, if all of them work.
@@ -291,6 +305,11 @@ impl Members {
         self.with_data.extend(machines.iter().cloned());
     }
 
+    /// Returns the machines that count towards a required majority. A damaged file is like a lost disk in that respect.
+    fn intact(&self) -> Names {
+        &self.with_data - &self.damaged
+    }
+
     fn healthy(&self) -> Names {
         &self.with_memory & &self.machines.healthy()
     }
@@ -372,7 +391,7 @@ impl Members {
     /// Returns the working voters that can end the view: a majority of its members, or one of two and the witness.
     fn quorum(&self, working: &Names) -> Names {
         let majority = self.majority(&self.names, working);
-        let voters = working & &self.with_data;
+        let voters = working & &self.intact();
         let witnesses = self.witnesses();
 
         // The witness has to save its vote, and then all data.
@@ -388,7 +407,7 @@ impl Members {
 
     /// Returns the working members of a view that each reach a working majority of it, if some majority has all its links.
     fn majority(&self, view: &Names, working: &Names) -> Names {
-        let voters = &(view & working) & &self.with_data;
+        let voters = &(view & working) & &self.intact();
         if !self.machines.has_linked(view.len() / 2 + 1, &Vec::from_iter(&voters)) {
             return Names::new();
         }

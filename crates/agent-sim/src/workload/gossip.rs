@@ -441,7 +441,7 @@ impl Gossip {
 
         let (forgets, warning): (&[Fact], _) = match self.kind {
             Kind::Message => (&[Fact::Stopped, Fact::Crashed], Fact::WarnedOfPublished),
-            Kind::Value => (&[Fact::LostData], Fact::WarnedOfValues),
+            Kind::Value => (&[Fact::LostData, Fact::DamagedFile], Fact::WarnedOfValues),
         };
         let origin_has = |facts: &[Fact]| self.has_since(write.began, &write.origin, facts);
 

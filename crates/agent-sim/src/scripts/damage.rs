@@ -1,0 +1,227 @@
+//! A member that may lack values, job records or holds does not count as having them (V17).
+
+use super::{on_fleet, under_load};
+use crate::{
+    fleet::{Damage, Fleet, JOBS, RECORD, Setup, Storage, VALUES},
+    millis, secs,
+};
+use std::fs;
+
+fn durable(machines: usize) -> Setup {
+    Setup { storage: Storage::Durable, ..Setup::of(machines) }
+}
+
+fn set(fleet: &mut Fleet, at: usize, text: &'static str) {
+    fleet.call(at, async move |client| client.set("primary", text).await.unwrap());
+}
+
+/// Returns the current value, or `None` if the call fails.
+fn get(fleet: &mut Fleet, at: usize) -> Option<String> {
+    fleet.call(at, async |client| {
+        let value = client.with_timeout(secs(20)).get("primary").await.ok()?;
+        Some(value.map_or_default(|it| String::from_utf8_lossy(&it.payload).into_owned()))
+    })
+}
+
+/// Lets n0 and n1 confirm a value and a job while n2 is off, and then cuts their power.
+fn confirm_without_n2(fleet: &mut Fleet) {
+    set(fleet, 0, "old");
+    fleet.wait(secs(2));
+    fleet.kill(2);
+    fleet.wait(secs(2));
+
+    set(fleet, 0, "new");
+    assert!(fleet.runs_daily_job(0, "payroll"));
+    (0..2).for_each(|at| fleet.cut_power(at));
+}
+
+fn expect_all_data(fleet: &mut Fleet, at: usize) {
+    assert_eq!(get(fleet, at).as_deref(), Some("new"));
+    assert!(!fleet.runs_daily_job(at, "payroll"));
+}
+
+/// Starts n0 and n2, which have to wait for n1.
+fn expect_wait_for_n1(fleet: &mut Fleet) {
+    fleet.start(0);
+    fleet.start(2);
+    assert_eq!(get(fleet, 2), None);
+    for at in [0, 2] {
+        let advice = fleet.doctor(at).unwrap().concat();
+        assert!(advice.to_lowercase().contains("start n1"), "{advice}");
+    }
+
+    fleet.start(1);
+    expect_all_data(fleet, 2);
+}
+
+/// Appends the beginning of an entry to the journal, as a power cut can.
+fn tear_journal(fleet: &Fleet, at: usize) {
+    let path = fleet.data_dir(at).join(JOBS);
+    fs::write(&path, [fs::read(&path).unwrap(), vec![0, 0, 1, 0, 7]].concat()).unwrap();
+}
+
+#[test]
+fn majority_waits_for_the_only_intact_file() {
+    for name in [VALUES, JOBS] {
+        for damage in Damage::ALL {
+            on_fleet(durable(3), |fleet| {
+                confirm_without_n2(fleet);
+                fleet.damage(0, name, damage);
+                expect_wait_for_n1(fleet);
+            });
+        }
+    }
+}
+
+#[test]
+fn second_start_remembers_the_loss() {
+    on_fleet(durable(3), |fleet| {
+        confirm_without_n2(fleet);
+        fleet.damage(0, VALUES, Damage::Flip);
+        fleet.start(0);
+        fleet.start(2);
+        fleet.wait(secs(10));
+
+        fleet.cut_power(0);
+        expect_wait_for_n1(fleet);
+    });
+}
+
+#[test]
+fn file_from_before_the_stored_view_is_incomplete() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "older");
+        fleet.wait(secs(1));
+        let path = fleet.data_dir(0).join(VALUES);
+        let older = fs::read(&path).unwrap();
+
+        confirm_without_n2(fleet);
+        fs::write(path, older).unwrap();
+        expect_wait_for_n1(fleet);
+    });
+}
+
+#[test]
+fn member_repairs_itself_beside_an_intact_one() {
+    for name in [VALUES, JOBS, RECORD] {
+        on_fleet(durable(3), |fleet| {
+            confirm_without_n2(fleet);
+            fleet.damage(0, name, Damage::Flip);
+            fleet.start_all(&[0, 1, 2]);
+            fleet.wait(secs(5));
+
+            // Now n0 has to vouch for everything.
+            fleet.kill(2);
+            fleet.wait(secs(2));
+            (0..2).for_each(|at| fleet.cut_power(at));
+            fleet.start_all(&[0, 2]);
+            expect_all_data(fleet, 0);
+        });
+    }
+}
+
+/// The only complete member has no log, so a view would usually leave it out after its restart.
+#[test]
+fn next_view_keeps_the_only_complete_member() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        assert!(fleet.runs_daily_job(0, "payroll"));
+        fleet.send(0, "first");
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        (0..2).for_each(|at| fleet.damage(at, VALUES, Damage::Remove));
+        for entry in fs::read_dir(fleet.data_dir(2)).unwrap().flatten() {
+            if entry.path().extension().is_some_and(|it| it == "log") {
+                fs::remove_file(entry.path()).unwrap();
+            }
+        }
+
+        (0..3).for_each(|at| fleet.start(at));
+        expect_all_data(fleet, 0);
+    });
+}
+
+#[test]
+fn torn_journals_wait_for_absent_members_and_need_no_force() {
+    on_fleet(durable(3), |fleet| {
+        confirm_without_n2(fleet);
+        (0..2).for_each(|at| tear_journal(fleet, at));
+        expect_wait_for_n1(fleet);
+    });
+
+    on_fleet(durable(1), |fleet| {
+        assert!(fleet.runs_daily_job(0, "payroll"));
+        fleet.cut_power(0);
+        tear_journal(fleet, 0);
+
+        fleet.start_all(&[0]);
+        assert!(!fleet.runs_daily_job(0, "payroll"));
+    });
+}
+
+#[test]
+fn force_accepts_the_loss() {
+    for (machines, damaged, dead) in [(1, 1, &[][..]), (3, 3, &[]), (3, 2, &["n2"])] {
+        on_fleet(durable(machines), |fleet| {
+            set(fleet, 0, "new");
+            assert!(fleet.runs_daily_job(0, "payroll"));
+            (0..machines).for_each(|at| fleet.cut_power(at));
+            (0..damaged).for_each(|at| fleet.damage(at, VALUES, Damage::Empty));
+
+            (0..damaged).for_each(|at| fleet.start(at));
+            assert_eq!(get(fleet, 0), None);
+            let (at, request) = fleet.advised_force(0).unwrap();
+            assert_eq!(request.dead, dead);
+            fleet.force(at, request).unwrap();
+
+            assert_eq!(get(fleet, 0).as_deref(), Some(""));
+            assert!(!fleet.runs_daily_job(0, "payroll"));
+        });
+    }
+}
+
+/// The witness becomes a member, and the other one fails before the witness has saved anything.
+#[test]
+fn newcomer_does_not_vouch_before_it_has_saved_its_copy() {
+    on_fleet(durable(3), |fleet| {
+        confirm_without_n2(fleet);
+        let obstacle = fleet.data_dir(2).join("jobs.journal.new");
+        fs::create_dir(&obstacle).unwrap();
+        fleet.start_all(&[1, 2]);
+        fleet.wait(secs(5));
+
+        (1..3).for_each(|at| fleet.cut_power(at));
+        fs::remove_dir(obstacle).unwrap();
+        expect_wait_for_n1(fleet);
+    });
+}
+
+#[test]
+fn agents_in_memory_that_restart_in_turn_forget_no_job() {
+    for pause in [0, 300, 600].map(millis) {
+        let setup = Setup { storage: Storage::Memory, ..Setup::of(3) };
+        under_load(setup, |trial| {
+            trial.fleet.wait(secs(10));
+            (0..3).for_each(|at| trial.fleet.throttle(at, 10_000));
+            for at in 0..3 {
+                trial.fleet.stop(&[at]);
+                trial.start(at);
+                trial.fleet.wait(pause);
+            }
+        });
+    }
+}
+
+#[test]
+fn doctor_does_not_call_newer_data_older() {
+    on_fleet(durable(3), |fleet| {
+        fleet.stop(&[2]);
+        set(fleet, 0, "new");
+        (0..2).for_each(|at| fleet.kill(at));
+        fleet.start(2);
+        fleet.wait(secs(5));
+
+        let advice = fleet.doctor(2).unwrap().concat();
+        assert!(advice.contains("former member") && !advice.contains("older"), "{advice}");
+    });
+}
