@@ -45,8 +45,8 @@ kill $agent
 wait
 
 # The advice after an upgrade depends on the protocol of the former version.
-/var/lib/dpkg/info/roundelay.postinst configure 0.1.7 | grep 'stop all agents together'
-/var/lib/dpkg/info/roundelay.postinst configure 0.2.0 | grep 'run on one machine at a time'
+/var/lib/dpkg/info/roundelay.postinst configure 0.2.0 | grep 'stop all agents together'
+/var/lib/dpkg/info/roundelay.postinst configure 0.3.0 | grep 'run on one machine at a time'
 
 dpkg --no-triggers --purge roundelay
 test ! -e /usr/bin/roundelay

@@ -53,9 +53,9 @@ CALLS: dict[str, Callable[..., object]] = {
 
 
 @pytest.fixture(scope="module")
-def numberless() -> Iterator[Agent]:
-    """An agent of version 0.1.7, which ignores the number of a call."""
-    program = released_program("4a90af61")
+def released() -> Iterator[Agent]:
+    """An agent of version 0.2.0, which has the number 3."""
+    program = released_program("ed2e1caf")
     with (
         reserved(1) as (address,),
         TemporaryDirectory() as home,
@@ -89,24 +89,24 @@ def test_each_call_states_the_number(fake: FakeAgent) -> None:
 @pytest.mark.usefixtures("_endless_limits")
 @pytest.mark.parametrize("timeout", [None, 3600])
 @pytest.mark.parametrize("call", CALLS)
-def test_agent_without_a_number_is_refused_at_once(
-    numberless: Agent, call: str, timeout: float | None
+def test_agent_of_the_release_is_refused_at_once(
+    released: Agent, call: str, timeout: float | None
 ) -> None:
     with pytest.raises(roundelay.Refused) as failed:
-        CALLS[call](timeout=timeout, agent=numberless.address)
+        CALLS[call](timeout=timeout, agent=released.address)
 
     assert str(failed.value) == (
-        f"cannot use {numberless.address}: the agent runs version 0.1, whose protocol differs from that of "
-        f"this client (version {protocol.VERSION}); {protocol.UPGRADE}, or use the client of version 0.1"
+        f"cannot use {released.address}: the agent runs version 0.2.0, whose protocol differs from that of "
+        f"this client (version {protocol.VERSION}); {protocol.UPGRADE}, or use the client of version 0.2.0"
     )
 
 
-def test_agent_without_a_number_executes_no_call(numberless: Agent) -> None:
+def test_agent_of_the_release_executes_no_call(released: Agent) -> None:
     # The public calls would end at their question for the status.
-    with pytest.raises(roundelay.Refused, match=r"version 0\.1,"):
-        runners.run(_calls.ask(numberless.address, "Send", {"payload": b"refused"}, None))
+    with pytest.raises(roundelay.Refused, match=r"version 0\.2\.0,"):
+        runners.run(_calls.ask(released.address, "Send", {"payload": b"refused"}, None))
 
-    sent = run(numberless.args[0], "send", "first", "--output=json", ROUNDELAY_AGENT=numberless.address)
+    sent = run(released.args[0], "send", "first", "--output=json", ROUNDELAY_AGENT=released.address)
     assert json.loads(sent)["position"] == 1
 
 

@@ -10,7 +10,7 @@ use crate::{
     address::{Address, Endpoint, is_localhost, is_loopback},
     api::{
         ANSWER_BYTES_MAX, Failure, MESSAGE_BYTES_MAX,
-        protocol::{self, Mismatch, PATH_PREFIX},
+        protocol::{self, Mismatch},
         v1::{self, agent_client::AgentClient},
     },
     explanation::{Explanation, Postponed},
@@ -437,8 +437,7 @@ fn handshake(
             }
         });
 
-        let origin = Uri::try_from(format!("http://agent{PATH_PREFIX}")).expect("the URI is valid");
-        Ok(AgentClient::with_origin(Connection { calls }, origin)
+        Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
             .max_decoding_message_size(ANSWER_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     })

@@ -43,7 +43,7 @@ impl Mismatch {
         &self.name
     }
 
-    /// Returns the version of the other node. All releases of 0.1 have the version `0.1`.
+    /// Returns the version of the other node.
     pub fn version(&self) -> &str {
         &self.version.release
     }

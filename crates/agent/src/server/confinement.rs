@@ -7,7 +7,6 @@
 use futures_util::{Stream, StreamExt as _};
 use roundelay_client::api::{
     confine::Confine,
-    protocol::PATH_PREFIX,
     refused,
     v1::{self, lock_event::Kind},
 };
@@ -53,8 +52,7 @@ impl Confinement {
 
     /// Refuses a call or a page that cannot concern the lock of a confined connection.
     pub(crate) fn admit<B>(&self, request: &mut http::Request<B>) -> Result<(), Status> {
-        let path = request.uri().path();
-        let name = path.strip_prefix(PATH_PREFIX).unwrap_or(path).strip_prefix(SERVICE_PATH);
+        let name = request.uri().path().strip_prefix(SERVICE_PATH);
         if !name.is_some_and(|name| LOCK_CALLS.contains(&name)) {
             return require(matches!(*self.scope(), Scope::Everything));
         }

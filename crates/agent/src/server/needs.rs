@@ -29,23 +29,5 @@ pub(super) fn is_reader(call: &str) -> bool {
     matches!(call, "Listen" | "Subscribe" | "Deliveries" | "FollowLog")
 }
 
-/// Returns whether only agents make the call with this name.
-pub(super) fn is_for_agents(call: &str) -> bool {
-    matches!(
-        call,
-        "TakeHold"
-            | "RenewHolds"
-            | "EndHold"
-            | "FinishJob"
-            | "WithdrawRun"
-            | "SentIds"
-            | "FollowLog"
-            | "ListLog"
-            | "ReadLog"
-            | "ChangeValue"
-            | "Summary"
-    )
-}
-
 #[cfg(test)]
 mod tests;

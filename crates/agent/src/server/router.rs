@@ -106,7 +106,7 @@ impl ConnectionRouter {
             return refusal.into_status(|text| refused(Code::PermissionDenied, text)).into_http();
         }
 
-        if let Err(refusal) = protocol::accept_call(&mut request) {
+        if let Err(refusal) = protocol::check_call(request.headers()) {
             return refusal.into_http();
         }
 
@@ -201,9 +201,6 @@ fn check(calls: &Calls, slot: &Slot, request: &Request<Body>) -> Result<(), Stat
     let name = request.uri().path().rsplit('/').next().unwrap_or_default();
     let need = needs::of(name)
         .ok_or_else(|| refused(Code::Unimplemented, "the agent does not know this call"))?;
-    if needs::is_for_agents(name) {
-        protocol::require_number(request.headers())?;
-    }
     if needs::is_reader(name) {
         slot.admit_waiter(calls)?;
     }

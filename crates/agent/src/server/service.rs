@@ -39,7 +39,7 @@ use roundelay::{ForgetError, Name, Node};
 use roundelay_agent_core::readiness::{Need, Reason};
 use roundelay_client::{
     api::obstacle::way_in,
-    api::{FROM, Reply, invalid, lock_name, protocol, refused, unavailable, unknown, v1},
+    api::{FROM, Reply, invalid, lock_name, refused, unavailable, unknown, v1},
     connection::Client,
 };
 use roundelay_program::Shutdown;
@@ -225,10 +225,6 @@ impl v1::agent_server::Agent for Service {
     type SendStreamStream = Items<v1::SentBatch>;
 
     async fn lock(&self, request: Request<v1::LockRequest>) -> Reply<Self::LockStream> {
-        if request.get_ref().relayed {
-            protocol::require_number(request.metadata().as_ref())?;
-        }
-
         let confinement = Confinement::of(&request);
         let usage = confinement.admit_lock(&request)?;
         if usage == LockUse::Announcement {

@@ -407,7 +407,7 @@ impl Caller<'_> {
     fn refuse_protocol(&self, hello: &Hello, dial: Option<&str>) -> Bytes {
         let mismatch =
             Mismatch::new(self.me.name.clone(), hello.name.clone(), hello.version.clone());
-        let mut reason = mismatch.to_string();
+        let reason = mismatch.to_string();
 
         // Only listed callers are logged, because a whole fleet may call every few seconds.
         if self.is_callee(hello) && self.me.admission.note_mismatch(hello, &mismatch) {
@@ -419,12 +419,6 @@ impl Caller<'_> {
         // This node may have lost its data and created a second group, which it must give up.
         if self.is_callee(hello) {
             self.report_if_mistaken(hello, dial);
-        }
-
-        // A stray of version 0.1 calls with and without its group, and stops granting locks only if the two texts differ.
-        // It cuts a long text, so the difference comes first.
-        if hello.group.is_some() {
-            reason.insert_str(0, "an upgrade is unfinished: ");
         }
 
         let refused = wire::encode_mismatch(&self.me.name, reason);

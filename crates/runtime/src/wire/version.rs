@@ -13,9 +13,6 @@ pub const PROTOCOL: u32 = 4;
 /// The maximum length of a release, in bytes.
 const RELEASE_BYTES_MAX: usize = 32;
 
-/// Version 0.1 sends no release, and its refusal has only a text: the name of the node, and then these words.
-const REFUSAL_OF_0_1: &str = " speaks version 2 of the protocol";
-
 /// The version of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
@@ -28,10 +25,6 @@ impl Version {
     pub(crate) fn own() -> Self {
         Self { protocol: PROTOCOL, release: env!("CARGO_PKG_VERSION").into() }
     }
-
-    fn of_0_1() -> Self {
-        Self { protocol: 2, release: "0.1".into() }
-    }
 }
 
 impl fmt::Display for Version {
@@ -41,12 +34,10 @@ impl fmt::Display for Version {
 }
 
 pub(super) fn to_version(protocol: u32, release: &str) -> Checked<Version> {
-    if release.is_empty() && protocol < PROTOCOL {
-        return Ok(Version::of_0_1());
-    }
-
     check(release.len() <= RELEASE_BYTES_MAX, "release")?;
     check(release.bytes().all(|byte| byte.is_ascii_graphic()), "release")?;
+
+    let release = if release.is_empty() { "unknown" } else { release };
     Ok(Version { protocol, release: release.into() })
 }
 
@@ -59,8 +50,7 @@ pub(crate) fn encode_mismatch(name: &Name, reason: String) -> v1::Refused {
 /// Returns the name and the version of the node that has sent this refusal, if its protocol number is the reason.
 pub(crate) fn decode_mismatch(refused: &v1::Refused) -> Option<(Name, Version)> {
     if refused.protocol == 0 {
-        let (name, _) = refused.reason.split_once(REFUSAL_OF_0_1)?;
-        return Some((to_name(name).ok()?, Version::of_0_1()));
+        return None;
     }
 
     Some((to_name(&refused.name).ok()?, to_version(refused.protocol, &refused.release).ok()?))

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 from google.protobuf.message import DecodeError
 from h2.exceptions import ProtocolError
 
-from .protocol import PATH_PREFIX, PROTOCOL, PROTOCOL_KEY
+from .protocol import PROTOCOL, PROTOCOL_KEY
 from .steps import Notifier, Steps, end_of
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ class Call(Notifier):
     ) -> None:
         super().__init__()
         self.connection = connection
-        self._path = PATH_PREFIX + path
+        self._path = path
         self._decode = decode
         self._end = end_of(timeout)
 

@@ -9,9 +9,6 @@ VERSION = "0.3.0"
 
 #: The header in which a call or an answer has the number of its sender.
 PROTOCOL_KEY = "roundelay-protocol"
-#: Precedes the path of each call. An agent that would ignore the number does not know such a path, so it
-#: refuses the call instead of executing it.
-PATH_PREFIX = "/checked"
 
 UPGRADE = "restart the agent with the new program, following the upgrade steps in the changelog"
 
@@ -21,18 +18,12 @@ _NUMBER = str(PROTOCOL)
 def mismatch_in(headers: Mapping[str, str]) -> str | None:
     """Returns cause and remedy if an answer begins with the headers of an agent with another protocol."""
     number = headers.get(PROTOCOL_KEY, "")
-    if number == _NUMBER:
+    # A proxy or another server states no number.
+    if number == _NUMBER or not number.isdecimal():
         return None
 
-    if number.isdecimal():
-        version = headers.get("roundelay-version", "unknown")
-    elif "roundelay-outcome" in headers:
-        # An agent without a number has refused the path. A proxy or another server would state no outcome.
-        version = "0.1"
-    else:
-        return None
-
-    is_newer = number.isdecimal() and int(number) > PROTOCOL
+    version = headers.get("roundelay-version", "unknown")
+    is_newer = int(number) > PROTOCOL
     remedy = f"use the client of version {version}"
     return (
         f"the agent runs version {version}, whose protocol differs from that of this client "

@@ -32,29 +32,12 @@ async fn agent_serves_a_call_without_a_number() {
     assert_names_agent(calls::probe(group.ports[0], "Unknown").await.unwrap().metadata());
 }
 
-/// An observer of version 0.1 would get locks, but no gossip, so the next holder would miss its values.
-#[tokio::test]
-async fn member_refuses_an_observer_without_a_number() {
-    let group = Group::joined(1, "");
-    let mut calls = calls::connect(group.ports[0]).await;
-
-    let request = v1::LockRequest { lock: "a".into(), relayed: true, ..<_>::default() };
-    let lock = calls.lock(request.clone()).await.unwrap_err();
-    let exchange = calls.change_value(v1::ChangeValueRequest::default()).await.unwrap_err();
-    for error in [lock, exchange] {
-        assert_eq!(Failure::of(&error), Failure::Refused(Code::FailedPrecondition));
-        assert_contains(error.message(), &format!("only agents with protocol {PROTOCOL}"));
-    }
-
-    calls.lock(calls::relayed(request)).await.unwrap();
-}
-
 #[tokio::test]
 async fn agent_refuses_another_number_without_effect() {
     let group = Group::joined(1, "");
     let mut calls = calls::connect(group.ports[0]).await;
 
-    for number in ["2", "4", "three"] {
+    for number in ["3", "5", "four"] {
         let mut request = Request::new(v1::SendRequest::default());
         request.metadata_mut().insert("roundelay-protocol", number.parse().unwrap());
         let error = calls.send(request).await.unwrap_err();
@@ -69,7 +52,7 @@ async fn agent_refuses_another_number_without_effect() {
 }
 
 #[tokio::test]
-async fn client_changes_nothing_at_an_agent_without_a_number() {
+async fn client_changes_nothing_at_an_agent_of_the_release() {
     for program in released::programs() {
         let mut group = Group::new(1);
         group.program = program.clone().into();
@@ -80,7 +63,7 @@ async fn client_changes_nothing_at_an_agent_without_a_number() {
         for line in
             ["status", "send a --timeout 1h", "set a b", "subscribe a", "lock a -- true", "leave"]
         {
-            let errors = group.run(0, line).reports(3, "the agent runs version 0.1,").stderr;
+            let errors = group.run(0, line).reports(3, "the agent runs version 0.2.0,").stderr;
             assert_contains(
                 &errors,
                 &format!("this client (version {VERSION}); restart the agent"),
@@ -89,9 +72,23 @@ async fn client_changes_nothing_at_an_agent_without_a_number() {
 
         let mut calls = Agent::reach(&group.address(0), None).await.unwrap().calls;
         let error = calls.send(v1::SendRequest::default()).await.unwrap_err();
-        assert_eq!(Mismatch::of(&error), Some(&Mismatch { protocol: None, version: "0.1".into() }));
+        assert_eq!(Mismatch::of(&error), Some(&Mismatch { protocol: 3, version: "0.2.0".into() }));
 
         group.program = program.into();
+        assert_eq!(group.json(0, "send first")["position"], 1);
+    }
+}
+
+#[test]
+fn client_of_the_release_is_refused_with_both_versions() {
+    for program in released::programs() {
+        let mut group = Group::joined(1, "");
+
+        group.program = program.into();
+        let errors = group.run(0, "send a").reports(3, "this client (version 0.2.0)").stderr;
+        assert_contains(&errors, &format!("the agent runs version {VERSION},"));
+
+        group.program = PROGRAM.into();
         assert_eq!(group.json(0, "send first")["position"], 1);
     }
 }

@@ -9,8 +9,8 @@ use crate::{
 
 const FLAGS: &str = "--data-dir $NAME --durable";
 
-const OLD: &str = "runs version 0.1 (protocol 2)";
-const NEW: &str = concat!("runs version ", env!("CARGO_PKG_VERSION"), " (protocol 3)");
+const OLD: &str = "runs version 0.2.0 (protocol 3)";
+const NEW: &str = concat!("runs version ", env!("CARGO_PKG_VERSION"), " (protocol 4)");
 const STEPS: &str = "stop all older agents together";
 
 /// Prepares a group whose agents and commands use the release, until [`Group::program`] changes.
@@ -132,7 +132,7 @@ fn half_upgraded_group_waits_and_names_both_versions() {
             group[side].wait_stderr(STEPS);
         }
 
-        group.wait_output(index, "doctor", "web1 0.1 (protocol 2)");
+        group.wait_output(index, "doctor", "web1 0.2.0 (protocol 3)");
         let report = group.run(index, "doctor").prints(1, STEPS).stdout;
         assert!(!report.contains("roundelay force"), "{report}");
         assert_grants_nothing(&group, index);
@@ -173,7 +173,7 @@ fn refused_newcomer_does_not_explain_a_lost_majority() {
     group.program = PROGRAM.into();
     group.kill(&[1, 2]);
 
-    group.wait_output(0, "doctor", "web4 0.1");
+    group.wait_output(0, "doctor", "web4 0.2.0");
     group.wait_output(0, "doctor", "cannot reach a majority of the group");
 }
 

@@ -13,7 +13,7 @@ use tokio::{
     net::TcpListener,
 };
 
-const OWN: &str = concat!("node runs version ", env!("CARGO_PKG_VERSION"), " (protocol 3)");
+const OWN: &str = concat!("node runs version ", env!("CARGO_PKG_VERSION"), " (protocol 4)");
 
 #[tokio::test]
 async fn only_the_protocol_number_decides() {
@@ -24,7 +24,7 @@ async fn only_the_protocol_number_decides() {
         Caller::call(&node, &hello).await.answer().await
     };
 
-    for (protocol, release, shown) in [(2, "", "0.1"), (PROTOCOL + 1, "7.0.0", "7.0.0")] {
+    for (protocol, release, shown) in [(3, "0.2.0", "0.2.0"), (PROTOCOL + 1, "", "unknown")] {
         let Some(Kind::Refused(refused)) = call(protocol, release).await else { panic!() };
         let text = format!("{OWN} and peer runs version {shown} (protocol {protocol})");
 
@@ -40,16 +40,13 @@ async fn only_the_protocol_number_decides() {
 
 #[tokio::test]
 async fn node_that_refuses_the_protocol_counts_as_running() {
-    let later = v1::Refused {
-        reason: "any text".into(),
-        name: "peer".into(),
-        protocol: PROTOCOL + 1,
-        release: "7.0.0".into(),
-    };
-    let reason = "peer speaks version 2 of the protocol, and its caller speaks version 3".into();
-    let earlier = v1::Refused { reason, ..<_>::default() };
-
-    for (refused, shown) in [(later, "7.0.0"), (earlier, "0.1")] {
+    for (protocol, shown) in [(3, "0.2.0"), (PROTOCOL + 1, "7.0.0")] {
+        let refused = v1::Refused {
+            reason: "any text".into(),
+            name: "peer".into(),
+            protocol,
+            release: shown.into(),
+        };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let node = local("node").gossip(Gossip::join([address])).start().await.unwrap();
