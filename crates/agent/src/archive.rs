@@ -7,6 +7,7 @@
 //! | `reading` | serves readers and other members from the memory, the disk and the members |
 //! | `writing` | copies new messages from the memory to the disk |
 //! | `fetching` | fills holes from the other members |
+//! | `checking` | finds damage, slowly in the background and at once for a member that leaves |
 //! | `hand_over` | keeps a member from leaving with the only copy |
 //! | `backlog` | limits the memory of the readers |
 //! | `members` | calls the other members |
@@ -15,6 +16,7 @@
 
 mod backlog;
 mod blocks;
+mod checking;
 mod fetching;
 mod hand_over;
 mod members;
@@ -71,6 +73,7 @@ pub(crate) struct Archive {
     untaken: AtomicU64,
     /// The last read at another member.
     transfer: watch::Sender<members::Transfer>,
+    audit: watch::Sender<checking::Audit>,
     read_limits: backlog::Limits,
     closing: Shutdown,
 }
@@ -109,6 +112,7 @@ impl Archive {
             departures: AtomicUsize::new(0),
             untaken: AtomicU64::new(0),
             transfer: watch::Sender::default(),
+            audit: watch::Sender::default(),
             read_limits: backlog::Limits::new(),
             closing: Shutdown::new(),
         }

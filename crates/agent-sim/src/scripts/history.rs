@@ -281,6 +281,61 @@ fn damaged_segment_is_fetched_again() {
     });
 }
 
+/// The memory of the successor has all of a short history, but not for long.
+#[test]
+fn successor_verifies_its_history_before_a_member_leaves() {
+    for last in [MEMORY / 2, LONG] {
+        on_fleet(durable(2), |fleet| {
+            fleet.send_numbered(0, 1..=last);
+            fleet.damage_oldest_segment(1);
+
+            fleet.retire(0);
+            fleet.send_numbered(1, last + 1..=last + LONG);
+            assert_eq!(fleet.gaps_up_to(1, last + LONG), []);
+        });
+    }
+}
+
+#[test]
+fn each_leave_has_its_own_verification() {
+    on_fleet(durable(3), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        fleet.retire(0);
+
+        fleet.damage_oldest_segment(2);
+        fleet.retire(1);
+        assert_eq!(fleet.gaps_up_to(2, LONG), []);
+    });
+}
+
+#[test]
+fn leave_fails_while_the_successor_cannot_read_its_history() {
+    on_fleet(durable(2), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        let path = fleet.segments(1).remove(0);
+        fs::remove_file(&path).unwrap();
+        fs::create_dir(&path).unwrap();
+
+        let leaving = fleet.leave(0);
+        let error = fleet.join(leaving).unwrap_err().to_string();
+        assert!(error.contains("ordered messages at positions 1 to"), "{error}");
+    });
+}
+
+#[test]
+fn member_repairs_its_history_without_a_reader() {
+    on_fleet(durable(2), |fleet| {
+        fleet.send_numbered(0, 1..=LONG);
+        fleet.damage_oldest_segment(1);
+        fleet.wait(secs(70));
+
+        // Only `leave` would ask for a verification.
+        fleet.stop(&[0]);
+        fleet.wait(secs(5));
+        assert_eq!(fleet.gaps_up_to(1, LONG), []);
+    });
+}
+
 #[test]
 fn unreadable_segment_is_no_gap() {
     for machines in [1, 2] {

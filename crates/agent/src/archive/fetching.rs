@@ -11,6 +11,7 @@ use roundelay::{backoff::Backoff, host::clock::wall_ms};
 use roundelay_client::api::{unavailable, v1};
 use std::{
     cmp::Reverse,
+    io,
     ops::Range,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -25,7 +26,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 type Offers = Vec<(usize, v1::LogSegment)>;
 
 impl Archive {
-    /// Lists the stored messages for another member.
+    /// Lists the stored messages for another member. One that leaves relies on the list, so it gets only verified ones.
     pub(crate) async fn list_for_agent(
         &self,
         request: v1::ListLogRequest,
@@ -34,18 +35,40 @@ impl Archive {
         if !self.is_readable() {
             return Err(unavailable("this agent has not opened its stored messages"));
         }
-        if request.is_leaving {
-            self.fetch_wanted.notify_one();
-        }
 
-        let list = self.with_store(|store| Ok(store.list())).await;
+        let list = if request.is_leaving {
+            self.fetch_wanted.notify_one();
+            self.list_verified().await
+        } else {
+            self.list_all().await
+        };
+
         let mut list = list.map_err(|error| unavailable(error.to_string()))?;
         list.is_leaving = self.departures.load(Ordering::Relaxed) > 0;
-        list.is_fetching = self.transfer.borrow().is_under_way();
-
-        let (Range { start: first, end }, bytes) = self.log.newest_run();
-        list.segments.push(v1::LogSegment { first, end, bytes, time_ms: wall_ms() });
+        list.is_fetching |= self.transfer.borrow().is_under_way();
         Ok(list)
+    }
+
+    async fn list_all(&self) -> io::Result<v1::ListLogResponse> {
+        let mut list = self.with_store(|store| Ok(store.list())).await?;
+        list.segments.push(self.memory_from(0));
+        Ok(list)
+    }
+
+    async fn list_verified(&self) -> io::Result<v1::ListLogResponse> {
+        let is_fetching = self.audit().await?;
+        let (mut list, next) =
+            self.with_store(|store| Ok((store.list_verified(), store.next()))).await?;
+
+        // The memory drops its messages soon, so only those count that the store is still going to take.
+        list.segments.push(self.memory_from(next));
+        Ok(v1::ListLogResponse { is_fetching, ..list })
+    }
+
+    /// Describes the newest messages in memory, from this position on.
+    fn memory_from(&self, position: u64) -> v1::LogSegment {
+        let (Range { start, end }, bytes) = self.log.newest_run();
+        v1::LogSegment { first: start.max(position).min(end), end, bytes, time_ms: wall_ms() }
     }
 
     /// Looks for missing messages whenever the holes or the members change. Never returns.

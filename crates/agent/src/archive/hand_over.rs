@@ -1,6 +1,6 @@
 //! Keeps a member from leaving for good with the only copy of older ordered messages.
 //!
-//! The other members fetch them anyway, so this only waits.
+//! The other members fetch them anyway, so this only waits. They list only what they have verified for it (`checking`).
 
 use super::{Archive, members::Survey};
 use rangemap::RangeSet;
@@ -54,7 +54,7 @@ impl Departure<'_> {
             self.archive.untaken.store(count, Ordering::Relaxed);
             let (Some(first), Some(last)) = (lacked.first(), lacked.last()) else { break };
 
-            // One batch can take minutes, and a member may first need other positions than these.
+            // One batch can take minutes, and a member may first fetch or verify other positions than these.
             let is_fetching = survey.answers.iter().any(|(_, it)| it.is_fetching && !it.is_leaving);
             if count < fewest || is_fetching {
                 fewest = fewest.min(count);
@@ -103,13 +103,15 @@ impl Departure<'_> {
         // Without such a member, the group ends, or has no other archive.
         let mut floor = staying.clone().map(|list| list.floor).min().unwrap_or(u64::MAX);
         if survey.is_partial {
-            // A silent member may keep all messages. It gets the newest ones from the order itself.
-            floor = 0;
+            // A silent member may keep all messages. It gets the newest ones from the order itself, which suffices where
+            // no other member can verify a copy.
             let (run, _) = self.archive.log.newest_run();
-            let newest = run.start.max(run.end.saturating_sub(ordered_messages() as u64))..run.end;
+            let first = run.start.max(run.end.saturating_sub(ordered_messages() as u64));
+            let newest = first..run.end.min(floor);
             if !newest.is_empty() {
                 lacked.remove(newest);
             }
+            floor = 0;
         }
 
         let kept = staying.flat_map(|list| &list.segments).map(|it| it.first..it.end);

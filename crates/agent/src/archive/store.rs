@@ -5,8 +5,12 @@ use super::{
     segment::{Record, Segment, Unreadable},
 };
 use crate::options::Retention;
+use prost::Message as _;
 use rangemap::RangeSet;
-use roundelay::{file, host::disk::Space};
+use roundelay::{
+    file,
+    host::disk::{self, Space},
+};
 use roundelay_client::api::v1;
 use roundelay_program::output::bytes_text;
 use std::{
@@ -31,6 +35,8 @@ const SPARE_BYTES_MIN: u64 = 80 << 20;
 const SPARE_BYTES_MAX: u64 = 256 << 20;
 /// One write has less than this size.
 const WRITE_BYTES_MAX: u64 = 32 << 20;
+/// One step of a check reads this much, so that no write waits long for it.
+const CHECK_BYTES: usize = 1 << 20;
 /// The time between two checks of the free space without a write, because other programs use the disk, too.
 const SPACE_INTERVAL: Duration = Duration::from_mins(1);
 /// The same while the disk lacks room.
@@ -61,6 +67,17 @@ pub(super) struct Store {
     is_confirmed: bool,
     /// Whether the directory is missing. The first view creates it.
     is_new: bool,
+    /// The number of the last audit, and the positions that it has yet to read. Later writes need no audit.
+    audit: u64,
+    unverified: RangeSet<u64>,
+}
+
+/// One step of a check.
+pub(super) struct Checked {
+    /// The next step begins here.
+    pub(super) end: u64,
+    /// The amount that it has read. Damage is no error, but a hole.
+    pub(super) bytes: io::Result<u64>,
 }
 
 #[derive(Clone, Default)]
@@ -106,6 +123,8 @@ impl Store {
             lacks_room: false,
             is_confirmed: false,
             is_new: false,
+            audit: 0,
+            unverified: RangeSet::new(),
         }
     }
 
@@ -209,6 +228,33 @@ impl Store {
                 self.read(positions, bytes_max)
             }
         }
+    }
+
+    /// Reads the next stored messages back from the disk, unless there are none from this position on.
+    pub(super) fn check(&mut self, position: u64) -> Option<Checked> {
+        let segment = self.segments.values().find(|segment| segment.positions.end > position)?;
+        let positions = position.max(segment.positions.start)..segment.positions.end;
+
+        disk::drop_cache(segment.path());
+        Some(match self.read(positions.clone(), CHECK_BYTES) {
+            Ok(found) => {
+                let end = blocks::end(&found);
+                self.unverified.remove(position..end);
+                Checked { end, bytes: Ok(found.iter().map(|it| it.encoded_len() as u64).sum()) }
+            }
+            Err(error) => Checked { end: positions.end, bytes: Err(error) },
+        })
+    }
+
+    /// Returns the next position that the audit with this number has to read. A new audit has to read all.
+    pub(super) fn next_unverified(&mut self, audit: u64, position: u64) -> Option<u64> {
+        if audit > self.audit {
+            self.audit = audit;
+            self.unverified = self.held();
+        }
+
+        let unverified = self.unverified.iter().find(|range| range.end > position)?;
+        Some(unverified.start.max(position))
     }
 
     /// Stores new messages. Any that they lack before `end` are a hole.
@@ -325,6 +371,18 @@ impl Store {
         v1::ListLogResponse { segments, floor: self.known_floor(), ..<_>::default() }
     }
 
+    /// Like [`Self::list`], without the positions that the last audit has yet to read.
+    pub(super) fn list_verified(&self) -> v1::ListLogResponse {
+        let mut list = self.list();
+        for segment in take(&mut list.segments) {
+            let positions = segment.first..segment.end;
+            for Range { start: first, end } in self.unverified.gaps(&positions) {
+                list.segments.push(v1::LogSegment { first, end, ..segment });
+            }
+        }
+        list
+    }
+
     /// The floor is not saved, so after a start, a full store counts as having dropped all before its first segment.
     fn known_floor(&self) -> u64 {
         let is_full = self.bytes_from(0) > self.bytes_max - self.bytes_max / 32;
@@ -356,6 +414,11 @@ impl Store {
 
     pub(super) fn data_dir(&self) -> &Path {
         &self.data_dir
+    }
+
+    /// The first position of new messages.
+    pub(super) fn next(&self) -> u64 {
+        self.next
     }
 
     pub(super) fn lacks_room(&self) -> bool {

@@ -75,7 +75,7 @@ impl Archive {
         }
     }
 
-    /// Waits for a view, and then writes and fetches until the positions of the log start again.
+    /// Waits for a view, and then writes, fetches and checks until the positions of the log start again.
     pub(super) async fn run_as_member(&self) {
         // An agent shows its messages in the status even if it never finds its group.
         self.load().await;
@@ -92,6 +92,7 @@ impl Archive {
             biased;
             () = self.keep_writing() => {}
             () = self.keep_fetching() => {}
+            () = self.keep_checking() => {}
         }
         self.is_writing.store(false, Ordering::Relaxed);
     }
