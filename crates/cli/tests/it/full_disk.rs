@@ -19,10 +19,24 @@ struct Disk {
 
 impl Disk {
     fn mount(dir: &Dir, name: &str) -> Self {
+        Self::mount_with(dir, name, UNSHARE, "-t tmpfs -o size=80m tmpfs")
+    }
+
+    /// Mounts an image of the smallest size that XFS allows. That needs root and a loop device.
+    fn mount_xfs(dir: &Dir) -> Option<Self> {
+        let has_tools = is_available("xfsprogs", "mkfs.xfs -V")
+            && is_available("a loop device (for root)", "unshare --mount losetup --find");
+
+        has_tools.then(|| {
+            dir.shell("truncate -s 300M image && mkfs.xfs -q image");
+            Self::mount_with(dir, "xfs", "--mount", "-o loop image")
+        })
+    }
+
+    fn mount_with(dir: &Dir, name: &str, namespaces: &str, source: &str) -> Self {
         fs::create_dir(dir.join(name)).unwrap();
-        let script =
-            format!("mount -t tmpfs -o size=80m tmpfs {name} && cd {name} && echo && read line");
-        let mut keeper = dir.start_other("unshare", &format!("{UNSHARE} sh -c {script}"));
+        let script = format!("mount {source} {name} && cd {name} && echo && read line");
+        let mut keeper = dir.start_other("unshare", &format!("{namespaces} sh -c {script}"));
         keeper.line();
 
         Self { path: format!("/proc/{}/cwd", keeper.id()).into(), _keeper: keeper }
@@ -38,6 +52,19 @@ impl Disk {
             File::options().create(true).append(true).open(self.path.join("filler")).unwrap();
         let error = io::copy(&mut io::repeat(0), &mut filler).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    }
+
+    /// Copies the data directory without copying its blocks, and takes all free space.
+    fn share_and_fill(&self, dir: &Dir, copy: &str) {
+        let path = self.path.display();
+        dir.shell(&format!("cd {path} && cp -a --reflink=always data {copy}"));
+
+        // Unlike a write, this leaves no space that XFS has set aside for a growing file.
+        dir.shell(&format!(
+            "cd {path} && for bytes in 16M 1M 64K 4K; do \
+             while fallocate -o $(stat -c %s filler || echo 0) -l $bytes filler; do :; done; done"
+        ));
+        self.fill();
     }
 
     fn free(&self) {
@@ -120,4 +147,30 @@ fn agent_starts_and_saves_holds_on_a_full_disk() {
     group.wait_ok(0, "send second");
     group.wait_output(0, "locks", "-0-39");
     group.stop();
+}
+
+#[test]
+fn reserve_outlasts_a_copy_that_shares_its_blocks() {
+    let mut group = Group::new(1);
+    let Some(disk) = Disk::mount_xfs(&group.dir) else { return };
+    group.dir.run("key generate group.key").ok();
+    group.join(0, &disk.flags());
+    for line in ["send first", "set config old", "lock report --every 1h -- true"] {
+        group.wait_ok(0, line);
+    }
+
+    disk.share_and_fill(&group.dir, "running");
+    group.ok(0, "lock before --ttl 1h --detach");
+
+    // The start needs a new view, and so writes to the record and to the log.
+    disk.free();
+    group.kill(&[0]);
+    disk.share_and_fill(&group.dir, "killed");
+    group.join(0, &disk.flags());
+    group.ok(0, "lock after --ttl 1h --detach");
+    group.wait_output(0, "locks", "before");
+
+    disk.free();
+    group.wait_ok(0, "send second");
+    group.wait_output(0, "get config", "old");
 }

@@ -1,6 +1,6 @@
 //! The steps of a write that depend on the disk. A simulation uses real files, but decides what becomes durable.
 
-use std::{fs::File, io, path::Path};
+use std::{fs::File, io, ops::Range, path::Path};
 
 /// Makes the content of a file survive a power failure.
 pub fn sync_data(file: &File) -> io::Result<()> {
@@ -80,6 +80,27 @@ pub fn reserve(file: &File, path: &Path, end: u64) -> bool {
     missing == 0 || (has_room(path, missing) && !allocate(file, end).is_err_and(|it| is_full(&it)))
 }
 
+/// Writes to a range that the file has [reserved](reserve). `write` runs again if a copy has voided that room.
+pub fn write_reserved(
+    file: &File,
+    range: Range<u64>,
+    mut write: impl FnMut() -> io::Result<()>,
+) -> io::Result<()> {
+    match write() {
+        Err(error) if is_full(&error) && unshare(file, range) => write(),
+        written => written,
+    }
+}
+
+/// Makes the next read of a synced file use the disk, where the system allows that.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has the call"))]
+pub fn drop_cache(path: &Path) {
+    #[cfg(target_os = "linux")]
+    if let Ok(file) = File::open(path) {
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+}
+
 /// Returns whether an error says that the disk is full, or the quota used up.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
@@ -104,4 +125,46 @@ fn allocate(file: &File, end: u64) -> io::Result<()> {
 #[cfg(not(target_os = "linux"))]
 fn allocate(_: &File, _: u64) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Gives a file its own blocks for this range, on a full disk. Returns false if it cannot.
+///
+/// A copy on XFS shares the written blocks of the original, and the next write to one of them needs a new block. Nothing
+/// tells the owner of the file, so this is the remedy for a write that has failed. The reserve beyond the end of the file
+/// is never shared, and pays for the new blocks. It does so in small steps, because another program may take one.
+#[cfg(target_os = "linux")]
+fn unshare(file: &File, range: Range<u64>) -> bool {
+    use rustix::fs::{FallocateFlags as Flags, fallocate};
+
+    /// XFS allocates in units of this size, and needs as much again for its own records.
+    const PART_BYTES: u64 = 128 << 10;
+    const STEP_BYTES: u64 = 2 * PART_BYTES;
+
+    return_if_simulated!(_ => false);
+
+    let change = |flags: Flags, offset, bytes| -> io::Result<()> {
+        Ok(rustix::io::retry_on_intr(|| fallocate(file, Flags::KEEP_SIZE | flags, offset, bytes))?)
+    };
+    let Ok(metadata) = file.metadata() else { return false };
+    let needed = range.end.max(metadata.len());
+    let mut reserved = allocated_bytes(file) / PART_BYTES * PART_BYTES;
+
+    for part in range.start / PART_BYTES..range.end.div_ceil(PART_BYTES) {
+        while let Err(error) = change(Flags::UNSHARE_RANGE, part * PART_BYTES, PART_BYTES) {
+            if !is_full(&error) || reserved < needed + STEP_BYTES + PART_BYTES {
+                return false;
+            }
+
+            reserved -= STEP_BYTES;
+            if change(Flags::PUNCH_HOLE, reserved, STEP_BYTES + PART_BYTES).is_err() {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+#[cfg(not(target_os = "linux"))]
+fn unshare(_: &File, _: Range<u64>) -> bool {
+    false
 }

@@ -34,6 +34,7 @@ use std::{
     collections::VecDeque,
     fs::{self, File},
     io::{self, Seek as _, SeekFrom, Write as _},
+    mem::replace,
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
@@ -231,11 +232,15 @@ impl Log {
     /// and a crash still finds only one incomplete batch.
     fn append(&mut self, batch: &[u8]) -> io::Result<()> {
         let (file, bytes) = self.last.as_mut().expect(HAS_FILE);
-        if self.room == Room::UsedUp {
-            file.seek(SeekFrom::Start(*bytes))?;
-        }
+        let mut file = &*file;
+        let mut is_repeated = self.room == Room::UsedUp;
 
-        file.write_all(batch)?;
+        disk::write_reserved(file, *bytes..*bytes + batch.len() as u64, || {
+            if replace(&mut is_repeated, true) {
+                file.seek(SeekFrom::Start(*bytes))?;
+            }
+            file.write_all(batch)
+        })?;
         disk::sync_data(file)?;
         *bytes += batch.len() as u64;
         Ok(())
@@ -288,7 +293,7 @@ impl Log {
 
         // A file without a seal is the newest one. With a seal, another file must follow.
         let (old, bytes) = self.last.replace((next, 0)).expect(HAS_FILE);
-        seal(old, bytes).map_err(failed("write", &self.newest()))?;
+        seal(&old, bytes).map_err(failed("write", &self.newest()))?;
 
         self.files.push_back(first);
         Ok(())
@@ -384,24 +389,32 @@ impl Log {
 }
 
 /// Ends a file of this length, and frees its reserve.
-fn seal(mut file: File, bytes: u64) -> io::Result<()> {
+fn seal(mut file: &File, bytes: u64) -> io::Result<()> {
     let seal = header(&[]);
-    file.write_all(&seal)?;
-    file.set_len(bytes + seal.len() as u64)?;
-    disk::sync_data(&file)
+    let end = bytes + seal.len() as u64;
+
+    disk::write_reserved(file, bytes..end, || {
+        file.seek(SeekFrom::Start(bytes))?;
+        file.write_all(&seal)
+    })?;
+    file.set_len(end)?;
+    disk::sync_data(file)
 }
 
 /// Removes an incomplete batch, and writes the last complete one again. The kernel may have kept it in memory although
 /// the disk had rejected it.
 fn repair(path: &Path, bytes: &[u8], last: Range<usize>) -> io::Result<File> {
-    let mut file = File::options().write(true).open(path)?;
-    // A truncation frees the reserve, even if the length stays.
-    if last.end < bytes.len() {
-        file.set_len(last.end as u64)?;
-    }
+    let file = File::options().write(true).open(path)?;
 
-    file.seek(SeekFrom::Start(last.start as u64))?;
-    file.write_all(&bytes[last])?;
+    disk::write_reserved(&file, last.start as u64..last.end as u64, || {
+        // A truncation frees the reserve, even if the length stays.
+        if last.end < bytes.len() {
+            file.set_len(last.end as u64)?;
+        }
+
+        (&file).seek(SeekFrom::Start(last.start as u64))?;
+        (&file).write_all(&bytes[last.clone()])
+    })?;
 
     disk::sync_all(&file)?;
     Ok(file)

@@ -10,7 +10,7 @@ use std::{
     sync::Mutex,
 };
 
-/// The room beyond the end of the file.
+/// The room for growth. The file also reserves its own size, which it needs if a copy shares its blocks.
 const RESERVE_BYTES: u64 = 4 << 20;
 /// The file shrinks only on a disk with this much free space.
 const AMPLE_BYTES: u64 = 64 << 20;
@@ -41,7 +41,18 @@ impl ReservingFile {
     }
 
     fn reserve(&self, size: &mut Size) {
-        size.has_reserve = disk::reserve(&self.file, &self.path, size.used + RESERVE_BYTES);
+        size.has_reserve = disk::reserve(&self.file, &self.path, 2 * size.used + RESERVE_BYTES);
+    }
+
+    /// A failure renews all shared blocks at once, because another program would take what each attempt leaves over.
+    fn write_reserved(&self, size: &mut Size, offset: u64, data: &[u8]) -> io::Result<()> {
+        let end = size.used.max(offset + data.len() as u64);
+
+        disk::write_reserved(&self.file, 0..end, || {
+            let written = self.inner.write(offset, data);
+            size.has_reserve &= written.is_ok();
+            Ok(written?)
+        })
     }
 }
 
@@ -59,7 +70,8 @@ impl StorageBackend for ReservingFile {
         // The new part has to be zero, also where the file has kept its length.
         let kept = bytes.min(real).saturating_sub(size.used);
         if kept > 0 {
-            self.inner.write(size.used, &vec![0; kept as usize])?;
+            let offset = size.used;
+            self.write_reserved(&mut size, offset, &vec![0; kept as usize])?;
         }
         if bytes > real || (bytes < real && disk::has_room(&self.path, AMPLE_BYTES)) {
             self.inner.set_len(bytes)?;
@@ -86,7 +98,7 @@ impl StorageBackend for ReservingFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        self.inner.write(offset, data)
+        Ok(self.write_reserved(&mut lock(&self.size), offset, data)?)
     }
 
     fn close(&self) -> Result<(), BackendError> {
