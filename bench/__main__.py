@@ -34,7 +34,7 @@ def main() -> int:
 
     earlier = None
     if args.earlier:
-        earlier = replace(current, program=args.earlier[0], client=args.earlier[1])
+        earlier = replace(current, program=args.earlier[0], client=args.earlier[1], has_rust_client=False)
         versions[rounds.EARLIER] = _version(earlier)
 
     # A fleet needs many sockets, and SIGTERM has to end its agents, too.

@@ -10,7 +10,7 @@ from pathlib import Path
 from .agents import Group
 from .servers import Etcd, Roundelay
 from .timing import command_ms
-from .trial import Figures, Missing, Server, Trial, verify
+from .trial import Figures, Server, Trial, verify
 from .workloads import ROOT
 
 CALLERS = 64
@@ -32,7 +32,7 @@ class RoundelayStore(Roundelay):
 
     def __init__(self, trial: Trial) -> None:
         super().__init__(trial)
-        _require_current_reads(trial)
+        trial.setup.require_rust_client()
 
     def listing(self, server: Server) -> list[object]:
         return [self._trial.setup.program, "get", "--agent", server.address, f"{PREFIX}*"]
@@ -85,19 +85,18 @@ def costs(trial: Trial, kind: type[RoundelayStore | EtcdStore], count: int) -> F
 
 
 def local_read(trial: Trial) -> Figures:
-    """Up to version 0.1.7, `get` was local without a flag."""
     program = trial.setup.program
     Group(trial, 3)
     trial.run(program, "set", "k", VALUE)
 
-    command = [program, "get", "k", *(["--local"] if _has_current_reads(trial) else [])]
+    command = [program, "get", "k", "--local"]
     verify(VALUE in trial.run(*command), "the value is missing")
     return {"ms": command_ms(trial, *command)}
 
 
 def observers(trial: Trial) -> Figures:
     """Times a lock while each observer reads. Local reads only compete with it for the processors."""
-    _require_current_reads(trial)
+    trial.setup.require_rust_client()
     program = trial.setup.program
     count = max(trial.count(OBSERVERS), 2)
     milliseconds = trial.count(READING_MS)
@@ -156,12 +155,3 @@ def _commands_ms(trial: Trial, store: RoundelayStore | EtcdStore, server: Server
 
 def _view(trial: Trial) -> object:
     return json.loads(trial.run(trial.setup.program, "status", "--output", "json"))["view"]
-
-
-def _has_current_reads(trial: Trial) -> bool:
-    return "--local" in trial.run(trial.setup.program, "get", "--help")
-
-
-def _require_current_reads(trial: Trial) -> None:
-    if not _has_current_reads(trial):
-        raise Missing("this version has only local reads")

@@ -36,6 +36,12 @@ class Setup:
     probes: Path
     #: Multiplies all counts and durations.
     scale: float
+    #: Whether the agents accept the Rust client in the probes, which is that of the current version.
+    has_rust_client: bool = True
+
+    def require_rust_client(self) -> None:
+        if not self.has_rust_client:
+            raise Missing("the Rust client of the probes is for another version")
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ import grpc
 
 from .agents import Agent, Group
 from .timing import command_ms, meter
-from .trial import Figures, Missing, Process, Trial, verify
+from .trial import Figures, Process, Trial, verify
 
 ROOT = Path(__file__).resolve().parents[1]
 LINES = 100_000
@@ -115,7 +115,9 @@ def publish(trial: Trial) -> Figures:
 
 def publish_from(trial: Trial, language: str) -> Figures:
     """Like `publish`, with one call of a client. The time leaves out the start of its program."""
-    _require_publish_all(trial)
+    if language == "Rust":
+        trial.setup.require_rust_client()
+
     agents = Group(trial, 3).agents
     reader = _start_reader(trial, agents[-1], ["publish", "t"], ["subscribe", "t", "--last", "1"])
     count = trial.count(LINES)
@@ -140,7 +142,7 @@ def publish_each(trial: Trial) -> Figures:
 
 
 def publish_each_in_rust(trial: Trial) -> Figures:
-    _require_publish_all(trial)
+    trial.setup.require_rust_client()
     address = Group(trial, 3).agents[0].address
     return trial.figures(trial.setup.probes, "publish", "each", trial.count(2000), address)
 
@@ -275,9 +277,3 @@ def _start_reader(trial: Trial, agent: Agent, write: list[str], read: list[str])
 
 def _numbers(reader: Process) -> list[int]:
     return [int(number) for number in re.findall(r"line(\d+)", reader.output())]
-
-
-def _require_publish_all(trial: Trial) -> None:
-    """The Rust client of the probes cannot call an agent of version 0.1 either."""
-    if " 0.1." in trial.run(trial.setup.program, "--version"):
-        raise Missing("this version has no publish_all")
