@@ -4,6 +4,7 @@
 //! `make released COMMIT=...` adds one.
 
 mod absent;
+mod all_files;
 mod commands;
 mod events;
 mod fleet;

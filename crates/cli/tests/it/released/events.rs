@@ -14,9 +14,9 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 14] = [
-        ring, gossip, order, agents, jobs, schedules, holds, values, readers, faults, witness,
-        starved, demo, benchmarks,
+    let runs: [fn(&Path) -> Output; 15] = [
+        ring, gossip, order, agents, jobs, schedules, crontab, holds, values, readers, faults,
+        witness, starved, demo, benchmarks,
     ];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
@@ -247,6 +247,21 @@ fn schedules(program: &Path) -> Output {
     output
 }
 
+/// A job that a crontab has dropped, and one whose failed run has left its output.
+fn crontab(program: &Path) -> Output {
+    let group = Trio::pair(program, "").group;
+    group.dir.write("crontab", "# @roundelay --job dropped\n0 0 29 2 * true\n");
+    let _cron = group.spawn(0, "cron crontab");
+    group.wait_output(0, "jobs", "dropped");
+    group.dir.write("crontab", "# none\n");
+
+    let upload =
+        "lock upload --every 1h --retry-delay 1h --keep-output -- sh -c echo denied; exit 3";
+    let mut output = vec![wait_as(&group, "retired", "jobs dropped", "retired_ms")];
+    output.extend([upload, upload, "jobs upload"].map(|it| run_as(&group, "retry", it)).concat());
+    output
+}
+
 /// A detached hold from its start to its end, in a fleet with zones.
 fn holds(program: &Path) -> Output {
     let group = Trio::pair(program, "--zone north").group;
@@ -284,6 +299,9 @@ fn values(program: &Path) -> Output {
         }
     }
     output.extend(run_as(&group, "unchanged", "publish config other"));
+    for case in ["swap", "conflict"] {
+        output.extend(run_as(&group, case, "set counter 0 --if-absent"));
+    }
     output
 }
 
@@ -330,13 +348,7 @@ fn faults(program: &Path) -> Output {
     output.push(("members (entry that decides a tie)".into(), first.unwrap().clone()));
     group.kill(&[1]);
     output.push(wait_as(&group, "cause", "doctor", r#""cause":"#));
-    // Before `--local` existed, every read outside of a lock was local.
-    let get = if group.ok(0, "get --help").contains("--local") {
-        "get config --local"
-    } else {
-        "get config"
-    };
-    for line in [get, "locks unused", "jobs"] {
+    for line in ["get config --local", "locks unused", "jobs"] {
         output.push(wait_as(&group, "old", line, r#""may_be_old":true"#));
     }
     output.extend(run_until(

@@ -3,7 +3,7 @@
 use super::{
     make::save,
     samples::open,
-    trio::{Kind, Trio},
+    trio::{Kind, NOT_DURABLE, Trio},
 };
 use crate::harness::{Dir, PROGRAM};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ struct Sample {
 
 /// Lets a released program write the sample.
 pub(super) fn write(program: &Path, name: &Path) {
-    let mut trio = Trio::new(Dir::new(), Kind::Agent, program, "");
+    let mut trio = Trio::new(Dir::new(), Kind::Agent, program, NOT_DURABLE);
     trio.join(0);
     trio.send(0, "first");
     let sample = Sample { position: trio.group.ok(0, SEND) };

@@ -167,6 +167,14 @@ const COMMANDS: &[&str] = &[
     "lock free --timeout 1,5s -- true",
     "subscribe --last 1,000 --count 1",
     "subscribe --as reader --once --state-dir ~/state",
+    "set counter 0 --if-absent",
+    "set counter 1 --if-absent",
+    "get counter --local",
+    "lock retried --every 1h --retry-delay 1h -- false",
+    "lock retried --every 1h --retry-delay 1h -- true",
+    "subscribe --last 1 --count 1 -- true",
+    "cron --check missing",
+    "init",
 ];
 
 pub(crate) fn exit_codes(program: &Path) -> List {

@@ -1,10 +1,10 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    absent, build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds, marks,
-    out_of_turn, progress,
+    absent, all_files, build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds,
+    marks, out_of_turn, progress,
     samples::has_block,
-    trio::{Kind, NAMES, Trio},
+    trio::{Kind, NAMES, NOT_DURABLE, Trio},
     witness,
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines, quoted};
@@ -19,7 +19,7 @@ use std::{
 
 /// How the group ends.
 #[derive(Clone, Copy, Debug)]
-enum End {
+pub(super) enum End {
     /// One after the other, by SIGTERM.
     Stopped,
     /// All at once, by SIGKILL.
@@ -67,7 +67,9 @@ fn samples() {
         ("tokenring", Kind::Tokenring, "--mode rest", End::Killed),
         ("multicast", Kind::Multicast, "--durable", End::Killed),
     ] {
-        let mut trio = Trio::new(Dir::new(), kind, &program, flags);
+        // Without the flag, a sample has no log. Its description leaves out the setting, which names a local file.
+        let settings = if flags.is_empty() { NOT_DURABLE } else { flags };
+        let mut trio = Trio::new(Dir::new(), kind, &program, settings);
         let mut values = bootstrap(&mut trio);
         for member in [0, 1, 2, 0, 1, 2] {
             work(&mut trio, member, &mut values);
@@ -79,6 +81,8 @@ fn samples() {
         pack(trio.group.dir.path(), &NAMES, &samples.join(name));
         fs::write(samples.join(format!("{name}.toml")), values.describe(kind, flags, end)).unwrap();
     }
+    all_files::write(&program, &samples.join("all-files-stopped"), End::Stopped);
+    all_files::write(&program, &samples.join("all-files-killed"), End::Killed);
     progress::write(&program, &samples.join("progress"));
     fleet::write(&program, &samples.join("fleet"));
     journals::write(&program, &samples.join("journals"));

@@ -229,7 +229,7 @@ fn recordings_replay() {
             let ended = dir.run(&format!("sim replay {}", paths(&history, &files)));
 
             if has_changed && ended.code != Some(0) {
-                ended.prints(1, "the rules have changed since version 0.1.");
+                ended.prints(1, "the rules have changed since version 0.");
                 has_diverged = true;
             } else {
                 ended.ok();
