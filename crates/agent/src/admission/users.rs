@@ -10,11 +10,14 @@ use roundelay::{
 };
 use roundelay_client::socket_owner;
 use roundelay_program::Usage;
-use std::{io, sync::Arc, time::Duration};
+use std::{fs, io, sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::timeout};
 
 /// The value of `--allow-user` that admits every user.
 const EVERYBODY: &str = "*";
+/// The usual name and id of the user that stands for unknown ones.
+const NOBODY: &str = "nobody";
+const DEFAULT_OVERFLOW_ID: u32 = 65_534;
 /// The user database may be on another machine. If it hangs, it must not take all threads.
 const LOOKUPS_MAX: usize = 4;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -108,11 +111,13 @@ impl LocalUsers {
 
         let failure = match timeout(LOOKUP_TIMEOUT, self.look_up(user)).await {
             Ok(Ok(Membership::Member)) => return Ok(()),
-            Ok(Ok(Membership::Outsider { user, group })) => {
-                return Err(io::Error::new(
-                    io::ErrorKind::PermissionDenied,
-                    self.refusal(&user, &group),
-                ));
+            Ok(Ok(Membership::Outsider { user: name, group })) => {
+                let refusal = if user == overflow_user() || name == NOBODY {
+                    self.refusal_of_nobody(&name)
+                } else {
+                    self.refusal(&name, &group)
+                };
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, refusal));
             }
             Ok(Err(error)) => format!("cannot look up the groups of user {user}: {error}"),
             Err(_) => format!("the user database does not answer for user {user}; try again"),
@@ -150,6 +155,23 @@ impl LocalUsers {
         }
     }
 
+    /// To admit this user by name or by group would admit everybody who shares it.
+    fn refusal_of_nobody(&self, user: &str) -> String {
+        let program = if self.has_setting { "the agent" } else { "this program" };
+        let cause = format!(
+            "{program} does not serve the local user {user}, which also stands for all users outside of its user \
+             namespace"
+        );
+
+        if self.has_setting {
+            format!(
+                "{cause}; ask an administrator for access to a socket of the agent (--socket, --socket-mode)"
+            )
+        } else {
+            format!("{cause}; connect as the user who runs it")
+        }
+    }
+
     fn unnamed(&self, error: &io::Error) -> String {
         let cause = format!("cannot tell which local user is connected ({error})");
         if !self.has_setting {
@@ -180,6 +202,12 @@ impl LocalPeers for LocalUsers {
             })
         })
     }
+}
+
+/// Returns the id that Linux reports for each user outside of the user namespace of this process.
+fn overflow_user() -> Uid {
+    let setting = fs::read_to_string("/proc/sys/kernel/overflowuid").unwrap_or_default();
+    Uid::from_raw(setting.trim().parse().unwrap_or(DEFAULT_OVERFLOW_ID))
 }
 
 fn find_user(user: &str) -> Result<Uid, Usage> {

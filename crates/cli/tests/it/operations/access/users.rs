@@ -75,6 +75,18 @@ fn other_user_gets_only_the_health_checks() {
     group.stop();
 }
 
+/// In a user namespace, that user stands for all users outside of it.
+#[test]
+fn refusal_does_not_advise_to_admit_nobody() {
+    if !has_other_users() {
+        return;
+    }
+    let group = Group::joined(1, "");
+
+    let refusal = run_as(&group, 65534, "status").reports(2, "--socket").stderr;
+    assert!(!refusal.contains("--allow-user") && !refusal.contains("Unix group"), "{refusal}");
+}
+
 #[test]
 fn unix_group_and_allowed_users_are_served() {
     if !has_other_users() || !is_available("a mount namespace (for root)", "unshare --mount true") {
