@@ -30,7 +30,6 @@ use router::{ConnectionRouter, Stage};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slot::Slot;
 use std::{
-    error::Error,
     io,
     pin::pin,
     sync::{Arc, atomic::Ordering},
@@ -220,7 +219,9 @@ impl Server {
 
         if let Err(error) = ended {
             // The calls end when this function returns, and then read this flag.
-            let by_client = error.source().is_some_and(<dyn Error>::is::<io::Error>);
+            // A client whose key was removed has not closed its connection, and may still work under a lock.
+            let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+            let by_client = cause.is_some_and(|it| it.kind() != io::ErrorKind::PermissionDenied);
             closed_by_agent.store(!by_client, Ordering::Release);
             tracing::debug!(target: TARGET, %error, "the connection of a client failed");
         }

@@ -38,6 +38,9 @@ pub struct Introduction {
     /// How many of its last 16 heartbeats it has sent noticeably after their time.
     #[serde(default)]
     pub delayed_heartbeats: u32,
+    /// The fingerprints of the group keys that its node has loaded. It uses the first one.
+    #[serde(default)]
+    pub keys: Vec<String>,
 }
 
 /// Identifies the agent at `address`.

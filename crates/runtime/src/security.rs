@@ -1,9 +1,10 @@
 //! Credentials: a group key, or certificates.
 
+pub(crate) mod authority;
 pub(crate) mod tls;
 mod validity;
 
-use crate::{error::CredentialsError, sync::lock};
+use crate::error::CredentialsError;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd,
@@ -22,10 +23,12 @@ use std::{
     fmt,
     fs::File,
     io::{self, Read as _},
+    panic::AssertUnwindSafe,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+use tokio::sync::watch;
 
 /// The maximum size of a file, in bytes.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -38,16 +41,18 @@ const CLOCK_SKEW: Duration = Duration::from_hours(24);
 ///
 /// The files are read again every 10 seconds, so they can be replaced while the node is running. A node
 /// does not start with files that cannot work, such as an expired certificate. A running node logs a warning about
-/// them, and keeps its previous credentials.
+/// them, and keeps its previous credentials. If a key or an authority is removed from the files, all connections that
+/// rely on it end.
 #[derive(Clone, Debug)]
 #[must_use = "credentials are for a builder, or to connect with"]
 pub struct Credentials {
     source: Source,
     /// The content that a running node has accepted last. It takes the place of the files.
-    in_use: Option<InUse>,
+    in_use: Option<Arc<AssertUnwindSafe<InUse>>>,
 }
 
-type InUse = Arc<Mutex<Arc<Loaded>>>;
+/// The latest content of the files. It reports only the changes that concern open connections.
+pub(crate) type InUse = watch::Receiver<Arc<Loaded>>;
 
 #[derive(Clone, Debug)]
 enum Source {
@@ -107,6 +112,27 @@ impl Credentials {
         Ok(loaded.binds_names().then(|| validity::period(&loaded)))
     }
 
+    /// Returns the fingerprints of the group keys that a running node has loaded. It uses the first one.
+    #[doc(hidden)]
+    pub fn key_fingerprints(&self) -> Vec<String> {
+        let Some(in_use) = self.in_use() else { return Vec::new() };
+        in_use.borrow().key_fingerprints().map(|key| key.to_string()).collect()
+    }
+
+    /// Follows the node that these credentials come from, if there is one.
+    pub(crate) fn in_use(&self) -> Option<InUse> {
+        self.in_use.as_ref().map(|in_use| in_use.0.clone())
+    }
+
+    /// Loads the credentials, and checks that a client can use them.
+    pub(crate) fn load_for_client(&self) -> Result<Arc<Loaded>, CredentialsError> {
+        let loaded = self.load("a guest")?;
+        if loaded.binds_names() {
+            validity::check_client(&loaded).map_err(|error| self.unusable(&error))?;
+        }
+        Ok(loaded)
+    }
+
     /// Loads the credentials, and checks that other nodes will accept them from a node with this name.
     fn load_for_node(&self, name: &Name) -> Result<Arc<Loaded>, CredentialsError> {
         let loaded = self.load(name.as_str())?;
@@ -133,7 +159,7 @@ impl Credentials {
 
     fn load(&self, name: &str) -> Result<Arc<Loaded>, CredentialsError> {
         match &self.in_use {
-            Some(in_use) => Ok(Arc::clone(&lock(in_use))),
+            Some(in_use) => Ok(Arc::clone(&in_use.0.borrow())),
             None => self.read_files(name).map(Arc::new),
         }
     }
@@ -159,14 +185,14 @@ impl Credentials {
         }
     }
 
-    fn unusable(&self, error: &rustls::Error) -> CredentialsError {
+    pub(crate) fn unusable(&self, error: &rustls::Error) -> CredentialsError {
         let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.source;
         invalid(path, validity::explain(error))
     }
 }
 
 /// The content of the files.
-struct Loaded {
+pub(crate) struct Loaded {
     /// The trusted authorities.
     roots: RootCertStore,
     /// The certificate of this node, and the intermediate ones.

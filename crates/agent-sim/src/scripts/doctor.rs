@@ -297,8 +297,7 @@ fn member_that_misses_a_new_key_is_named_while_its_links_work() {
         }
         fleet.lock(0, "ready");
 
-        for (keys, differ) in [(old.clone() + &new, false), (new.clone() + &old, true), (new, true)]
-        {
+        for (keys, differ) in [(old.clone() + &new, false), (new + &old, true)] {
             file::replace(&paths[0], keys.as_bytes()).unwrap();
             fleet.wait(secs(11));
 

@@ -38,6 +38,8 @@ pub(crate) struct Probe {
     pub(crate) drains: bool,
     /// How many of its last 16 heartbeats it has sent noticeably after their time.
     pub(crate) delayed_heartbeats: u32,
+    /// The fingerprints of its group keys.
+    pub(crate) keys: Vec<String>,
     /// The minimum difference between its clock and the local one.
     pub(crate) skew: Duration,
     /// Its fitness, if the agent has asked for it. Only `doctor` also gets the state of its disk and its files.
@@ -196,6 +198,7 @@ pub(crate) async fn probe(
         has_quorum: answer.quorum,
         drains: answer.drains,
         delayed_heartbeats: answer.delayed_heartbeats,
+        keys: answer.keys,
         skew: skew(answer.time, clock, took),
         ..Probe::default()
     })

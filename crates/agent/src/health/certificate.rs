@@ -1,5 +1,7 @@
 //! Judges the certificate that an agent uses, and its files.
 
+pub(super) mod keys;
+
 use super::finding::Verdict;
 use roundelay_client::{api::v1::Certificate, description::observed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

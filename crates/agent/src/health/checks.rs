@@ -2,7 +2,7 @@
 
 use super::{
     causes::Causes,
-    certificate::certificate,
+    certificate::{certificate, keys},
     data,
     evidence::{Evidence, Facts, Probes},
     finding::{Check, LINES_MAX, Verdict, finding},
@@ -62,6 +62,7 @@ pub(super) fn check_all(facts: &Facts, probes: &Probes, is_brief: bool) -> Vec<F
         finding(Check::Clocks, "", clocks(&answers)),
         finding(Check::Certificate, "", certificate),
     ]);
+    findings.extend(keys::check(facts, &answers));
     findings.extend(fitness::check("", examined));
     findings.extend(others::check(&evidence));
     findings.extend(data::check(status, examined));

@@ -34,6 +34,8 @@ pub struct Facts {
     pub machines: usize,
     /// Only an agent can call the other members.
     pub inspector: Option<Inspector>,
+    /// The fingerprints of the group keys of each running observer, if they were asked for. A silent one has none.
+    pub observer_keys: BTreeMap<String, Vec<String>>,
     /// The jobs, or the reason why they are unknown.
     pub jobs: Result<Vec<v1::JobInfo>, String>,
     /// The locks that are stuck, each with the reason.
@@ -66,6 +68,7 @@ impl Facts {
             awaits_data: false,
             sample: None,
             inspector: None,
+            observer_keys: BTreeMap::new(),
             jobs: Ok(Vec::new()),
             stuck: Vec::new(),
             subscribers: Vec::new(),

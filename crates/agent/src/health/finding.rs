@@ -43,10 +43,12 @@ pub(super) enum Check {
     Subscriber,
     /// A machine that stalls or answers slowly, or that has yet to return after it was unfit to vote.
     Fitness,
+    /// The group keys that the agents have loaded.
+    Keys,
 }
 
 impl Check {
-    pub(super) const ALL: [Self; 17] = [
+    pub(super) const ALL: [Self; 18] = [
         Self::Group,
         Self::Member,
         Self::Versions,
@@ -64,6 +66,7 @@ impl Check {
         Self::Network,
         Self::Subscriber,
         Self::Fitness,
+        Self::Keys,
     ];
 
     /// The finding about the machine, job, lock or subscriber `of`, or about the whole group if that is empty.
@@ -125,6 +128,7 @@ impl Check {
             Self::Network => "network",
             Self::Subscriber => "subscriber",
             Self::Fitness => "fitness",
+            Self::Keys => "keys",
         }
     }
 }

@@ -1,17 +1,21 @@
-//! Asks another member about its fitness and its disk.
+//! Asks other agents about their fitness, their disks and their keys.
 
-use super::probe::{PROBE_TIMEOUT, Probe};
+use super::probe::{PROBE_TIMEOUT, Probe, probe};
+use futures_util::{StreamExt as _, stream};
 use roundelay::Credentials;
 use roundelay_client::{
     api::v1,
     connection::{Agent, Client, MemberTarget},
 };
-use std::time::Duration;
-use tokio::time::timeout;
+use std::{collections::BTreeMap, pin::pin, time::Duration};
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 /// A member gives up on its own disk before this time.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(9);
+/// How many observers are asked for their keys at once, and how long all of them may take.
+const OBSERVERS_AT_ONCE: usize = 64;
+const OBSERVERS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How an agent calls the other members.
 #[derive(Debug)]
@@ -48,6 +52,30 @@ impl From<Status> for Obstacle {
 }
 
 impl Inspector {
+    /// Asks the running observers for the fingerprints of their group keys. A silent one has none.
+    pub(crate) async fn keys_of_observers(
+        &self,
+        nodes: &[v1::Member],
+    ) -> BTreeMap<String, Vec<String>> {
+        if self.credentials.as_ref().is_none_or(|it| it.key_fingerprints().is_empty()) {
+            return BTreeMap::new();
+        }
+
+        let mut keys = BTreeMap::new();
+        let mut probes = Vec::new();
+        for node in nodes.iter().filter(|it| it.observer && it.state() == v1::member::State::Up) {
+            keys.insert(node.name.clone(), Vec::new());
+            probes.push(Box::pin(probe(&node.name, &node.address, self.credentials.clone())));
+        }
+
+        let answers = stream::iter(probes).buffer_unordered(OBSERVERS_AT_ONCE);
+        let mut answers = pin!(answers.take_until(sleep(OBSERVERS_TIMEOUT)));
+        while let Some(answer) = answers.next().await {
+            keys.extend(answer.map(|answer| (answer.name, answer.keys)));
+        }
+        keys
+    }
+
     /// Completes the answer of a member.
     pub(super) async fn inspect(&self, address: &str, answer: &mut Probe) {
         if matches!(self.depth, Depth::Keys) {

@@ -53,7 +53,7 @@ pub(super) fn check(node: &v1::Member, evidence: &Evidence<'_>) -> Option<Findin
         _ if evidence.is_merely_absent(node) => None,
         // The finding about the versions covers it.
         None if evidence.has_other_protocol(&node.name) => None,
-        // Links outlive their keys. The finding about the keys covers such a member.
+        // A link lasts until its own key is removed. The finding about the keys covers such a member.
         Some(Err(Failure::Distrusted(_)))
             if node.state() == v1::member::State::Up && evidence.refusal(&node.name).is_none() =>
         {

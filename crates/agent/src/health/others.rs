@@ -55,6 +55,6 @@ fn other_keys(evidence: &Evidence<'_>) -> Option<Finding> {
     let Distrust { cause, remedy } = evidence.distrust();
     let problem =
         observed(format!("new connections to {} fail, because {cause}", first_names(&names)))
-            .with_remedy(format!("{remedy} before any agent restarts"));
+            .with_remedy(format!("{remedy} before a key is removed, or any agent restarts"));
     Some(finding(Check::Certificate, "", Err(problem)))
 }

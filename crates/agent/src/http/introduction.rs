@@ -17,6 +17,7 @@ pub(crate) fn before_start(name: &Name, knows_group: bool) -> Introduction {
         time: wall_time(),
         drains: false,
         delayed_heartbeats: 0,
+        keys: Vec::new(),
     }
 }
 
@@ -35,6 +36,7 @@ pub(super) async fn of_running(source: &StatusSource) -> Introduction {
         connected: connected.map(|(peer, _)| node.name_of(*peer)).collect(),
         drains: source.drain.is_active(),
         delayed_heartbeats: node.delayed_heartbeats().await,
+        keys: node.credentials().map_or_default(|credentials| credentials.key_fingerprints()),
         ..before_start(node.name(), true)
     }
 }

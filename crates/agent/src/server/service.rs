@@ -517,14 +517,19 @@ impl v1::agent_server::Agent for Service {
         let facts = Box::pin(self.clone().facts());
         let facts = async { health::Facts { inspector, ..facts.await } };
 
-        Ok(Response::new(if recent {
-            self.calls
-                .doctor
-                .recent(&self.calls.status.agent().await, async { Some(facts.await) })
-                .await
-        } else {
-            health::diagnose(&facts.await, brief).await
-        }))
+        if recent {
+            let status = self.calls.status.agent().await;
+            let facts = async { Some(facts.await) };
+            return Ok(Response::new(self.calls.doctor.recent(&status, facts).await));
+        }
+
+        // A fleet may have hundreds of observers, so a brief check leaves them out.
+        let mut facts = facts.await;
+        if !brief {
+            facts.observer_keys =
+                self.inspector(depth).keys_of_observers(&facts.list.members).await;
+        }
+        Ok(Response::new(health::diagnose(&facts, brief).await))
     }
 
     async fn status(&self, request: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {

@@ -11,6 +11,7 @@ pub(super) const FIRST_BYTE: u8 = 22;
 pub(super) enum CallerKind {
     Peer(Channel),
     Guest(Box<Unanswered>),
+    Renewal,
 }
 
 #[derive(Debug, thiserror::Error)]

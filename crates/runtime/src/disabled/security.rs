@@ -8,7 +8,6 @@ pub(crate) mod tls {
     use crate::error::CredentialsError;
     use roundelay_core::Name;
     use std::sync::Arc;
-    use tokio::sync::watch;
 
     #[derive(Debug)]
     pub(crate) enum Tls {}
@@ -18,7 +17,11 @@ pub(crate) mod tls {
             match credentials {}
         }
 
-        pub(crate) async fn reload_periodically(self: Arc<Self>, _: watch::Receiver<()>) {
+        pub(crate) async fn reload_periodically(
+            self: Arc<Self>,
+            _: impl Future<Output = ()>,
+            _: impl Fn(String),
+        ) {
             match *self {}
         }
     }

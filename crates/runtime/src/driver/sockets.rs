@@ -85,7 +85,13 @@ pub(super) fn connect(
     let (keep_open, closing) = watch::channel(());
 
     if let Some(tls) = &me.tls {
-        tokio::spawn(Arc::clone(tls).reload_periodically(closing.clone()));
+        let mut closing = closing.clone();
+        let closed = async move { drop(closing.changed().await) };
+
+        let events = events.clone();
+        // If the driver is busy, the line is dropped.
+        let log = move |line| drop(events.try_send(LinkEvent::Log(line)));
+        tokio::spawn(Arc::clone(tls).reload_periodically(closed, log));
     }
 
     let accepting = Listener {

@@ -94,7 +94,7 @@ fn verify_as_server(loaded: &Loaded, at: UnixTime) -> Result<(), Error> {
 }
 
 fn verify_as_client(loaded: &Loaded) -> Result<(), Error> {
-    let verifier = tls::client_verifier(loaded)?;
+    let verifier = tls::client_verifier(loaded.roots.clone())?;
     verifier.verify_client_cert(&loaded.chain[0], &loaded.chain[1..], UnixTime::now()).map(drop)
 }
 

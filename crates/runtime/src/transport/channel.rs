@@ -1,6 +1,6 @@
 //! A connection between two nodes, with or without TLS.
 
-use super::graceful::GracefulStream;
+use super::{graceful::GracefulStream, handshake::trust::Trusted};
 use bytes::Bytes;
 use rustls::{ConnectionCommon, pki_types::CertificateDer};
 use std::io::Write as _;
@@ -17,13 +17,13 @@ pub(crate) struct Channel {
     layer: Option<Layer>,
 }
 
-type Layer = Either<GracefulStream, Box<TlsStream<Buffered>>>;
+type Layer = Either<GracefulStream, Box<Trusted<TlsStream<Buffered>>>>;
 
 const NOT_TAKEN: &str = "the layer is only taken when the connection ends";
 
 impl Channel {
-    pub(super) fn secured(tls: impl Into<TlsStream<Buffered>>) -> Self {
-        Self { layer: Some(Either::Right(Box::new(tls.into()))) }
+    pub(super) fn secured(tls: Trusted<TlsStream<Buffered>>) -> Self {
+        Self { layer: Some(Either::Right(Box::new(tls))) }
     }
 
     /// Returns the stream to read from and write to.
@@ -34,7 +34,7 @@ impl Channel {
     pub(super) fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
         match self.layer.as_ref().expect(NOT_TAKEN) {
             Either::Left(_) => None,
-            Either::Right(tls) => tls.get_ref().1.peer_certificates(),
+            Either::Right(tls) => tls.io.get_ref().1.peer_certificates(),
         }
     }
 
@@ -47,7 +47,7 @@ impl Channel {
         let (io, final_bytes) = match self.layer.take() {
             None => return,
             Some(Either::Left(io)) => (io, final_bytes),
-            Some(Either::Right(tls)) => match *tls {
+            Some(Either::Right(tls)) => match tls.io {
                 TlsStream::Client(tls) => {
                     let (io, mut session) = tls.into_inner();
                     (io.into_inner(), encrypt_rest(&mut session, &final_bytes))

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 /// Accepts clients with the credentials that the node will use.
 pub struct GuestTls {
     tls: Arc<Tls>,
-    /// The files are reloaded until this is dropped.
+    /// The files are reloaded until this is dropped, and its last client is gone.
     _reloading: watch::Sender<()>,
 }
 
@@ -24,16 +24,23 @@ impl GuestTls {
     /// Reads the credentials for the node with this name.
     pub fn open(credentials: Credentials, name: Name) -> Result<Self, CredentialsError> {
         let tls = Arc::new(Tls::open(credentials, name)?);
-        let (reloading, closing) = watch::channel(());
+        let (reloading, mut closing) = watch::channel(());
 
-        tokio::spawn(Arc::clone(&tls).reload_periodically(closing));
+        // The clients stay connected when the node starts, and still have to notice the removal of their key.
+        let reloaded = Arc::clone(&tls);
+        let unused = async move {
+            let _ = closing.changed().await;
+            reloaded.unused().await;
+        };
+
+        tokio::spawn(Arc::clone(&tls).reload_periodically(unused, drop));
         Ok(Self { tls, _reloading: reloading })
     }
 
     /// Reads the beginning of a handshake, which a caller can delay. Closes the connection of a peer.
     pub async fn accept(&self, stream: TcpStream) -> Option<Guest> {
         let io = GracefulStream::new(stream, &OpenSockets::new().0, None);
-        let hello = handshake::hello_of_guest(io).await?;
+        let hello = handshake::hello_of_guest(&self.tls, io).await?;
         Some(Guest::with_tls(hello, &self.tls))
     }
 }

@@ -1,5 +1,8 @@
 //! TLS handshakes with peers and clients.
 
+mod renewal;
+pub(super) mod trust;
+
 use super::{
     channel::{Buffered, Channel},
     graceful::GracefulStream,
@@ -8,13 +11,13 @@ use crate::{
     error::Distrust,
     host::net::TcpStream,
     security::{
-        Credentials,
-        tls::{self, PEERS, Tls},
+        Credentials, InUse,
+        tls::{self, Configs, PEERS, RENEWAL, Tls},
     },
 };
 use roundelay_core::Name;
 use rustls::{
-    AlertDescription, CertificateError, Error, ServerConfig,
+    AlertDescription, CertificateError, Error,
     pki_types::ServerName,
     server::{Accepted, Acceptor},
 };
@@ -25,6 +28,7 @@ use tokio::{
     task::yield_now,
 };
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake, TlsConnector, server::TlsStream};
+use trust::{Session, Trusted};
 
 /// The first byte of a TLS handshake.
 pub(super) const FIRST_BYTE: u8 = 22;
@@ -36,6 +40,8 @@ pub(super) enum CallerKind {
     Peer(Channel),
     /// A client, whose handshake has not been answered.
     Guest(Box<Unanswered>),
+    /// The caller has only renewed the trust in another connection.
+    Renewal,
 }
 
 pub(super) type Unanswered = StartHandshake<Buffered>;
@@ -44,7 +50,8 @@ pub(super) type Unanswered = StartHandshake<Buffered>;
 #[derive(Debug)]
 pub(super) struct PendingHandshake {
     accepted: Accepted,
-    config: Arc<ServerConfig>,
+    configs: Arc<Configs>,
+    in_use: InUse,
     handshake_permits: Arc<Semaphore>,
 }
 
@@ -68,12 +75,17 @@ pub(super) enum HandshakeError {
 
 /// Secures a connection that this node has dialed.
 pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, HandshakeError> {
-    let connector = TlsConnector::from(tls.configs().dial.clone());
+    let address = io.socket().peer_addr()?;
+    let configs = tls.configs();
+    let connector = TlsConnector::from(configs.dial.clone());
     let dialing = connector.connect(placeholder_name(), buffered(io));
 
     // Boxed, because every dialer would keep this memory otherwise. A failed connection closes gracefully.
     let secured = Box::pin(dialing.into_fallible()).await.map_err(|(error, _io)| error)?;
-    Ok(Channel::secured(secured))
+    let session = Session::dialed(secured.get_ref().1, &configs.loaded, address)?;
+
+    let kept = renewal::keep(Arc::clone(&session), configs.loaded.proof(), tls.in_use());
+    Ok(Channel::secured(Trusted::new(secured.into(), session, kept)))
 }
 
 /// Secures an accepted connection. With `guests`, a client's handshake is returned unanswered.
@@ -83,28 +95,49 @@ pub(super) async fn answer(
     guests: bool,
 ) -> Result<CallerKind, HandshakeError> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
-    if guests && !is_peer(&hello) {
+    if asks_for(&hello, RENEWAL) {
+        Box::pin(renewal::answer(tls, hello)).await?;
+        return Ok(CallerKind::Renewal);
+    }
+    if guests && !asks_for(&hello, PEERS) {
         return Ok(CallerKind::Guest(Box::new(hello)));
     }
 
-    let answering = hello.into_stream(tls.configs().peers.clone()).into_fallible();
-    let answered = with_permit(&tls.handshake_permits, answering).await;
-    let secured = answered.map_err(|(error, _io)| error)?;
-    Ok(CallerKind::Peer(Channel::secured(secured)))
+    let address = hello.io.get_ref().socket().peer_addr()?;
+    let configs = tls.configs();
+    let secured = answer_with(tls, &configs, hello).await?;
+    let session = Session::accepted(secured.get_ref().1, &configs.loaded, address)?;
+
+    let kept = renewal::offer(Arc::clone(&session), tls.in_use());
+    Ok(CallerKind::Peer(Channel::secured(Trusted::new(secured.into(), session, kept))))
 }
 
-/// Reads the beginning of a handshake, unless the caller is a peer.
-pub(super) async fn hello_of_guest(io: GracefulStream) -> Option<Unanswered> {
+/// Reads the beginning of a client's handshake. Closes the connection of a peer.
+pub(super) async fn hello_of_guest(tls: &Tls, io: GracefulStream) -> Option<Unanswered> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await.ok()?;
-    (!is_peer(&hello)).then_some(hello)
+    if asks_for(&hello, RENEWAL) {
+        let _ = Box::pin(renewal::answer(tls, hello)).await;
+        return None;
+    }
+    (!asks_for(&hello, PEERS)).then_some(hello)
 }
 
-/// Returns whether a caller asks for the protocol between peers.
-fn is_peer(hello: &Unanswered) -> bool {
+/// Completes a handshake that the node serves itself. A failed connection closes gracefully.
+async fn answer_with(
+    tls: &Tls,
+    configs: &Configs,
+    hello: Unanswered,
+) -> io::Result<TlsStream<Buffered>> {
+    let answering = hello.into_stream(configs.peers.clone()).into_fallible();
+    with_permit(&tls.handshake_permits, answering).await.map_err(|(error, _io)| error)
+}
+
+/// Returns whether a caller offers the protocol with this ALPN name.
+fn asks_for(hello: &Unanswered, wanted: &[u8]) -> bool {
     hello
         .client_hello()
         .alpn()
-        .is_some_and(|mut protocols| protocols.any(|protocol| protocol == PEERS))
+        .is_some_and(|mut protocols| protocols.any(|protocol| protocol == wanted))
 }
 
 /// Returns whether the certificate of the other side allows this name.
@@ -115,22 +148,36 @@ pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
 impl PendingHandshake {
     pub(super) fn new(hello: Unanswered, tls: &Tls) -> (Self, TcpStream) {
         let StartHandshake { accepted, io, .. } = hello;
-        let config = tls.configs().guests.clone();
         let handshake_permits = Arc::clone(&tls.handshake_permits);
 
         // The client sends nothing else before the handshake is answered.
-        (Self { accepted, config, handshake_permits }, io.into_inner().into_stream())
+        let pending =
+            Self { accepted, configs: tls.configs(), in_use: tls.in_use(), handshake_permits };
+        (pending, io.into_inner().into_stream())
     }
 
-    pub(super) async fn answer(self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        let answering = StartHandshake::from_parts(self.accepted, stream).into_stream(self.config);
-        with_permit(&self.handshake_permits, answering).await.map_err(explained)
+    pub(super) async fn answer(
+        self,
+        stream: TcpStream,
+    ) -> io::Result<Trusted<TlsStream<TcpStream>>> {
+        let Self { accepted, configs, in_use, handshake_permits } = self;
+        let address = stream.peer_addr()?;
+
+        let answering =
+            StartHandshake::from_parts(accepted, stream).into_stream(configs.guests.clone());
+        let secured = with_permit(&handshake_permits, answering).await.map_err(explained)?;
+        let session = Session::accepted(secured.get_ref().1, &configs.loaded, address)?;
+
+        let kept = renewal::offer(Arc::clone(&session), in_use);
+        Ok(Trusted::new(secured, session, kept))
     }
 }
 
 impl Credentials {
     /// Connects to a node as a client, over a TCP connection to its port. Both sides authenticate each other.
     /// `protocol` is the ALPN name of the client's protocol, for example `h2`.
+    ///
+    /// The connection outlasts an orderly change of the key. It ends if either side removes the key of the other.
     ///
     /// # Errors
     ///
@@ -149,11 +196,17 @@ impl Credentials {
         stream: TcpStream,
         protocol: &[u8],
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
-        let config = tls::guest(self, protocol).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::new(config))
-            .connect(placeholder_name(), stream)
-            .await
-            .map_err(explained)
+        let loaded = self.load_for_client().map_err(io::Error::other)?;
+        let config = tls::client(&loaded, protocol);
+        let config = config.map_err(|error| io::Error::other(self.unusable(&error)))?;
+        let address = stream.peer_addr()?;
+
+        let dialing = TlsConnector::from(Arc::new(config)).connect(placeholder_name(), stream);
+        let secured = dialing.await.map_err(explained)?;
+        let session = Session::dialed(secured.get_ref().1, &loaded, address)?;
+
+        let kept = renewal::keep_for_client(Arc::clone(&session), loaded, self.clone());
+        Ok(Trusted::new(secured, session, kept))
     }
 }
 

@@ -237,7 +237,7 @@ impl Caller<'_> {
                 self.pass_guest(|| Guest::with_tls(*handshake, tls)).await;
                 return;
             }
-            Err(HandshakeError::Gone(_)) => return,
+            Ok(CallerKind::Renewal) | Err(HandshakeError::Gone(_)) => return,
             Err(refusal) => {
                 self.log_refusal(&refusal.to_string());
                 return;

@@ -166,6 +166,47 @@ fn issue(
     )
 }
 
+/// Only the callee takes the last step, and only one caller has got a certificate of the new authority.
+#[tokio::test]
+async fn connection_ends_with_its_authority_unless_it_is_renewed() {
+    let dir = Dir::new();
+    let old = authority(&dir, &[]);
+    let new = CertifiedIssuer::self_signed(authority_params("new"), KeyPair::generate().unwrap())
+        .unwrap();
+    dir.write("ca.pem", &(old.pem() + &new.pem()));
+    let [callee, renewed, outdated] = ["p1", "p2", "p3"]
+        .map(|node| Tls::open(issue(&dir, &old, node, |_| {}), name(node)).unwrap());
+
+    let listener = TcpListener::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let (open, _) = OpenSockets::new();
+    let accept = async || {
+        let io = GracefulStream::new(listener.accept().await.unwrap().0, &open, None);
+        Box::pin(handshake::answer(&callee, io, true)).await.unwrap()
+    };
+    let link = async |caller| {
+        let io = connect(listener.local_addr().unwrap(), open.clone()).await.unwrap();
+        match join!(handshake::dial(caller, io), accept()) {
+            (Ok(dialed), CallerKind::Peer(accepted)) => (dialed, accepted),
+            _ => panic!("no link"),
+        }
+    };
+    let mut kept = Box::pin(link(&renewed)).await;
+    let mut ended = Box::pin(link(&outdated)).await;
+
+    drop((issue(&dir, &new, "p1", |_| {}), issue(&dir, &new, "p2", |_| {})));
+    callee.renew().unwrap();
+    renewed.renew().unwrap();
+    assert!(matches!(soon("the renewal", accept()).await, CallerKind::Renewal));
+
+    dir.write("ca.pem", &new.pem());
+    callee.renew().unwrap();
+    let error = soon("the end", ended.1.stream().read_u8()).await.unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::PermissionDenied);
+
+    kept.0.stream().write_all(b"!").await.unwrap();
+    assert_eq!(kept.1.stream().read_u8().await.unwrap(), b'!');
+}
+
 #[tokio::test]
 async fn unusable_certificate_is_refused() {
     let dir = Dir::new();
