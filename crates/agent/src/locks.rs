@@ -2,7 +2,7 @@
 //!
 //! A `Lock` call is validated in `call`, and served in `sessions`. That acquires the lock (`acquire`; through a member
 //! in `relayed`). From the grant on, a `Session` of `roundelay-agent-core` decides what happens. `driver` runs it, and
-//! registers the lock in `grants` until its release.
+//! registers the lock in `grants` until its release. `command` stops a command whose `roundelay lock` was killed.
 //!
 //! `local_holds` is the table of this machine's holds, and `hold_file` saves it for a restart. `renewer` and `releaser`
 //! work through that table. They reach the group through `hold_calls`, which a member answers in `holds`.
@@ -14,6 +14,7 @@
 pub(crate) mod acquire;
 pub(crate) mod breaking;
 pub(crate) mod call;
+mod command;
 pub(crate) mod drain;
 mod driver;
 mod endings;

@@ -1,26 +1,41 @@
-//! Lets a restarted agent see that a command still runs, although `roundelay lock` is gone.
+//! Lets an agent see that a command still runs, although `roundelay lock` is gone.
 //!
 //! The processes of the command inherit a socket whose name follows from its request. Linux frees that name when the
-//! last of them ends, and any user can look for it. Other systems have no such names.
+//! last of them ends, and any user can look for it. Other systems have no such names. The keeper of `roundelay lock` has
+//! a second socket, which the command does not inherit.
 
 use std::{
-    io,
+    fs, io,
     net::Shutdown,
     os::{
         fd::{AsFd, BorrowedFd},
-        unix::net::{SocketAddr, UnixDatagram},
+        unix::{
+            fs::MetadataExt as _,
+            net::{SocketAddr, UnixDatagram},
+        },
     },
 };
 
-/// The socket of one request.
+/// The variable with the [`mark`] of each lock that a process runs under.
+pub const MARKS: &str = "_ROUNDELAY_COMMANDS";
+
+/// The names of the two sockets.
+const COMMAND: &str = "lock";
+const KEEPER: &str = "keeper";
+
+/// A socket of one request.
 #[derive(Debug)]
 pub struct Presence(UnixDatagram);
 
 impl Presence {
     /// Creates the socket. Where that cannot have a name, no agent finds it.
     pub fn new(request: u64) -> io::Result<Self> {
-        let named = address(request).and_then(|address| UnixDatagram::bind_addr(&address));
-        named.or_else(|_| UnixDatagram::unbound()).map(Self)
+        Self::bind(COMMAND, request)
+    }
+
+    /// Creates the socket of the keeper. It has to exist before that of the command, and until the end of that.
+    pub fn of_keeper(request: u64) -> io::Result<Self> {
+        Self::bind(KEEPER, request)
     }
 
     /// Ends the presence for all processes that have the socket.
@@ -31,10 +46,32 @@ impl Presence {
 
     /// Returns whether a process still has the socket of this request. An error proves neither.
     pub fn exists(request: u64) -> io::Result<bool> {
+        Self::is_bound(COMMAND, request)
+    }
+
+    /// Returns whether the keeper of this request is visible.
+    pub fn has_keeper(request: u64) -> bool {
+        Self::is_bound(KEEPER, request).unwrap_or_default()
+    }
+
+    /// Returns whether the command of this request has certainly outlived its keeper.
+    pub fn has_lost_keeper(request: u64) -> bool {
+        let has_command = || Self::exists(request).unwrap_or_default();
+
+        // A keeper may also start or end in order between two probes. But it has its socket whenever the command has one.
+        has_command() && Self::is_bound(KEEPER, request).is_ok_and(|it| !it) && has_command()
+    }
+
+    fn bind(kind: &str, request: u64) -> io::Result<Self> {
+        let named = address(kind, request).and_then(|address| UnixDatagram::bind_addr(&address));
+        named.or_else(|_| UnixDatagram::unbound()).map(Self)
+    }
+
+    fn is_bound(kind: &str, request: u64) -> io::Result<bool> {
         let probe = UnixDatagram::unbound()?;
         probe.set_nonblocking(true)?;
 
-        let Err(error) = probe.send_to_addr(&[], &address(request)?) else { return Ok(true) };
+        let Err(error) = probe.send_to_addr(&[], &address(kind, request)?) else { return Ok(true) };
         match error.kind() {
             // Nobody reads the probes.
             io::ErrorKind::WouldBlock => Ok(true),
@@ -50,16 +87,26 @@ impl AsFd for Presence {
     }
 }
 
+/// Identifies the namespace in which the process ids of this process apply.
+pub fn pid_namespace() -> Option<u64> {
+    Some(fs::metadata("/proc/self/ns/pid").ok()?.ino())
+}
+
+/// Returns the text by which an agent finds the processes of one grant.
+pub fn mark(request: u64, fence: u64) -> String {
+    format!("[{request:016x}-{fence}]")
+}
+
 #[cfg(target_os = "linux")]
-fn address(request: u64) -> io::Result<SocketAddr> {
+fn address(kind: &str, request: u64) -> io::Result<SocketAddr> {
     use std::os::linux::net::SocketAddrExt as _;
 
     let namespace = roundelay::host::process::namespace();
-    SocketAddr::from_abstract_name(format!("{namespace}-lock-{request:016x}"))
+    SocketAddr::from_abstract_name(format!("{namespace}-{kind}-{request:016x}"))
 }
 
 #[cfg(not(target_os = "linux"))]
-fn address(_: u64) -> io::Result<SocketAddr> {
+fn address(_: &str, _: u64) -> io::Result<SocketAddr> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
@@ -76,6 +123,21 @@ mod tests {
 
         drop(inherited);
         assert!(!Presence::exists(request).unwrap());
+    }
+
+    #[test]
+    fn keeper_is_lost_only_while_its_command_runs() {
+        let request = random_id();
+        assert!(!Presence::has_lost_keeper(request));
+
+        let keeper = Presence::of_keeper(request).unwrap();
+        let command = Presence::new(request).unwrap();
+        assert!(!Presence::has_lost_keeper(request));
+
+        drop(keeper);
+        assert!(Presence::has_lost_keeper(request));
+        command.end();
+        assert!(!Presence::has_lost_keeper(request));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::{
     acquire::{Acquirer, Grant},
     call::{FirstGrant, LockCall},
+    command::{Command, Terms},
     endings::Ending,
     fencing::agent_id,
     grants::{Order, Parting, Release, RunResult, Work},
@@ -12,7 +13,7 @@ use super::{
 use crate::group::{route::Timed, stray};
 use futures_util::{
     FutureExt as _,
-    future::{BoxFuture, OptionFuture},
+    future::{BoxFuture, FusedFuture, OptionFuture},
 };
 use roundelay::{Time, holds::HoldId};
 use roundelay_agent_core::session::{Effect, Input, Loss, NotTaken, Reading, Session};
@@ -25,7 +26,11 @@ use roundelay_client::{
     locking::Deadline,
 };
 use roundelay_program::node::maybe;
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{
+    pin::{Pin, pin},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::mpsc,
     task::JoinHandle,
@@ -69,6 +74,15 @@ pub(super) struct Driver<'a> {
     release: Option<Release>,
 }
 
+/// How a session has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    /// The lock is released.
+    Finish,
+    /// A hold stays, because its client may still work.
+    Suspend,
+}
+
 impl<'a> Driver<'a> {
     /// Prepares the session of a new grant, and returns it with its first input.
     pub(super) fn granted(
@@ -94,7 +108,7 @@ impl<'a> Driver<'a> {
         let hold = acquirer
             .releaser
             .holds
-            .claim(&answer)
+            .claim(&answer, Terms::of(&call.request))
             .ok_or_else(|| unavailable("another call still has this lock"))?;
         let input = Input::Resumed { id: hold.id, ttl: hold.ttl, sent: Time::ZERO + asked };
 
@@ -113,19 +127,30 @@ impl<'a> Driver<'a> {
         mut input: Input,
         exit: impl Future<Output = Input>,
     ) -> Result<(), Status> {
-        let Self { call, acquirer, .. } = *self;
+        let Self { call, acquirer, first, .. } = *self;
         let mut exit = pin!(exit.fuse());
-        let mut closed = pin!(call.closed().fuse());
+        let mut gone = pin!(client_gone(call, first.fence).fuse());
         let mut stray = pin!(acquirer.group.stray.closed().fuse());
 
-        while self.handle(input).await {
+        let mut end = loop {
+            if let Some(end) = self.handle(input) {
+                break end;
+            }
             input = tokio::select! {
                 biased;
                 input = self.next_input() => input,
-                () = &mut closed => if call.client_may_continue() { Input::Disconnected } else { Input::Stopped },
+                input = &mut gone => input,
                 problem = &mut stray => Input::Stop(Loss::Stray(problem)),
                 input = &mut exit => input,
             };
+        };
+
+        if end == End::Finish && self.has_running_command() && !gone.is_terminated() {
+            end = Box::pin(self.outlast_command(gone, exit)).await;
+        }
+        match end {
+            End::Finish => Box::pin(self.finish()).await,
+            End::Suspend => acquirer.grants.remove(self.ticket),
         }
         self.refusal.take().map_or(Ok(()), Err)
     }
@@ -193,6 +218,43 @@ impl Driver<'_> {
         }
     }
 
+    /// Returns whether a command has started, and its keeper has not reported its end.
+    fn has_running_command(&self) -> bool {
+        Terms::of(&self.call.request).is_some() && self.greeting.is_none() && self.release.is_none()
+    }
+
+    /// Keeps the lock for a command that has missed its deadline, because nobody could stop it.
+    async fn outlast_command(
+        &mut self,
+        mut gone: Pin<&mut impl Future<Output = Input>>,
+        mut exit: Pin<&mut impl FusedFuture<Output = Input>>,
+    ) -> End {
+        if exit.is_terminated() {
+            return End::Suspend;
+        }
+
+        while self.blocks_others() {
+            let input = tokio::select! {
+                biased;
+                input = self.next_input() => input,
+                input = &mut gone => input,
+                _ = &mut exit => return End::Suspend,
+            };
+            match input {
+                Input::Stopped => break,
+                Input::Disconnected => return End::Suspend,
+                _ => {}
+            }
+        }
+        End::Finish
+    }
+
+    /// Returns whether the group may still have the guard or the hold.
+    fn blocks_others(&self) -> bool {
+        let has_guard = self.grant.is_some() && !self.is_grant_lost;
+        has_guard || self.hold.as_ref().is_some_and(|hold| !hold.has_ended())
+    }
+
     fn on_granted(&mut self, grant: Grant, advises_hold: bool) -> Input {
         let lease = self.acquirer.lease_of(self.call, &grant);
         self.acquirer.grants.note_ordinary(self.ticket, grant.fence(), grant.own_guard());
@@ -207,7 +269,8 @@ impl Driver<'_> {
             Ok(taken) => taken,
             Err(error) => return Input::NotTaken(self.on_not_taken(error)),
         };
-        let Some(hold) = self.acquirer.releaser.holds.claim(&taken.answer) else {
+        let command = Terms::of(&self.call.request);
+        let Some(hold) = self.acquirer.releaser.holds.claim(&taken.answer, command) else {
             return Input::NotTaken(NotTaken::Refused);
         };
 
@@ -240,8 +303,8 @@ impl Driver<'_> {
 
 // The effects.
 impl Driver<'_> {
-    /// Passes an input to the session, and performs its effects. Returns false if the session has ended.
-    async fn handle(&mut self, input: Input) -> bool {
+    /// Passes an input to the session, and performs its effects. The caller performs the last one.
+    fn handle(&mut self, input: Input) -> Option<End> {
         // A client without renewals stops by itself, before the session gives up its lock.
         let is_overdue = |deadline: &Deadline| deadline.term_at() <= boot::now();
         if matches!(input, Input::Stopped) && self.deadline.as_ref().is_some_and(is_overdue) {
@@ -278,17 +341,11 @@ impl Driver<'_> {
                 Effect::ReleaseHold => {
                     tokio::spawn(self.release_hold().expect("the session has a hold"));
                 }
-                Effect::Finish => {
-                    Box::pin(self.finish()).await;
-                    return false;
-                }
-                Effect::Suspend => {
-                    acquirer.grants.remove(self.ticket);
-                    return false;
-                }
+                Effect::Finish => return Some(End::Finish),
+                Effect::Suspend => return Some(End::Suspend),
             }
         }
-        true
+        None
     }
 
     fn start(&mut self, deadline: Time) {
@@ -521,6 +578,22 @@ impl Driver<'_> {
         let finished =
             timeout(RECORD_TIMEOUT, self.acquirer.releaser.calls.finish_job(&request)).await;
         finished.unwrap_or_else(|_| Err(unknown("the group has not recorded the result in time")))
+    }
+}
+
+/// Waits until the call and the command of a client have ended, and returns what that means for the session.
+async fn client_gone(call: &LockCall, fence: u64) -> Input {
+    let Some(terms) = Terms::of(&call.request) else {
+        call.closed().await;
+        return if call.client_may_continue() { Input::Disconnected } else { Input::Stopped };
+    };
+
+    let command = Command { request: call.request.request_id, fence, terms };
+    let is_cut_off = call.closed().map(|()| call.client_may_continue());
+    tokio::select! {
+        biased;
+        true = is_cut_off => Input::Disconnected,
+        () = Box::pin(command.ended(call.lock.as_str(), call.closed())) => Input::Stopped,
     }
 }
 

@@ -11,6 +11,7 @@ use crate::group::{
 };
 use roundelay::{
     Guard, LockName, Node,
+    core::time::longest_elsewhere,
     holds::{Hold, HoldError, HoldId, Renewal, State, default_ttl},
     host::clock::wall_ms,
     jobs::{JobError, Outcome},
@@ -251,6 +252,8 @@ pub(crate) fn with_validity(Timed { asked, answer: hold }: Timed<v1::Hold>) -> v
 /// Describes the holder of a hold.
 pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
     let terms = &hold.terms;
+    let margin = longest_elsewhere(terms.ttl).saturating_sub(terms.ttl);
+
     v1::LockHolder {
         member: terms.machine.to_string(),
         fence: hold.holder_fence(),
@@ -260,7 +263,11 @@ pub(crate) fn holder(hold: &Hold, expires_in: Duration) -> v1::LockHolder {
         expires_ms: Some(expires_in.as_millis() as u64),
         detached: terms.is_detached,
         group_fence: None,
-        unrenewed: lacks_renewals(hold, expires_in),
+        margin_ms: if terms.is_detached { margin.as_millis() as u64 } else { 0 },
+        // The agent of a command renews a broken hold, too, until the command has ended.
+        unrenewed: !terms.is_detached
+            && hold.state != State::Closed
+            && is_unrenewed(terms.ttl, expires_in),
         machine_unknown: false,
         hold: if is_releasable(hold) { hold.id.to_string() } else { String::new() },
         broken_by: if let State::Broken(by) = &hold.state { by.to_string() } else { String::new() },

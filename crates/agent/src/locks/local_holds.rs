@@ -1,9 +1,10 @@
 //! The table of this machine's holds. `renewer` and `releaser` take their work from it, and `hold_file` saves it.
 //!
 //! A hold of the previous instance of the agent is an *orphan* until its client resumes it. A command whose `roundelay lock`
-//! was killed never does, and nobody stops it at its deadline. So the agent renews an orphan for as long as its command runs.
-//! This gives nobody a deadline, and only keeps others waiting.
+//! was killed never does, and the agent may be unable to stop it. So the agent renews an orphan for as long as its command
+//! runs, even if it is broken. This gives nobody a deadline, and only keeps others waiting.
 
+use super::command::Terms;
 use roundelay::holds::HoldId;
 use roundelay_agent_core::{
     attempt::HoldIds,
@@ -33,6 +34,8 @@ pub(crate) struct LocalHolds(Mutex<Table>);
 pub(super) struct Record {
     pub(super) lock: String,
     pub(super) state: State,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    command: Option<Terms>,
 }
 
 /// The state of a hold only advances.
@@ -60,6 +63,8 @@ pub(super) struct Orphan {
     pub(super) lock: String,
     pub(super) request: u64,
     pub(super) fence: u64,
+    /// Set if its client is `roundelay lock`.
+    pub(super) command: Option<Terms>,
     /// Whether its `roundelay lock` would have resumed the hold by now.
     pub(super) is_unsupervised: bool,
 }
@@ -83,6 +88,8 @@ struct Entry {
     state: Option<State>,
     /// The fencing token, if a client has worked under the hold.
     fence: Option<u64>,
+    /// Set if its client is `roundelay lock`.
+    command: Option<Terms>,
     usage: Usage,
 }
 
@@ -100,12 +107,15 @@ enum Usage {
 // The life of a hold.
 impl LocalHolds {
     /// Adds a hold of the previous instance of the agent.
-    pub(super) fn restore(&self, id: HoldId, Record { lock, state }: Record) {
+    pub(super) fn restore(&self, id: HoldId, Record { lock, state, command }: Record) {
         self.advance(id, &lock, state);
 
         match state {
             State::Held { request, .. } if Presence::exists(request).unwrap_or_default() => {
-                self.table().change(id, |entry| entry.usage = Usage::Orphan { renewals: 0 });
+                self.table().change(id, |entry| {
+                    entry.command = command;
+                    entry.usage = Usage::Orphan { renewals: 0 };
+                });
             }
             // The client may run where this agent cannot see it. It resumes its hold, or that expires.
             State::Held { .. } => self.forget(id, state),
@@ -115,7 +125,11 @@ impl LocalHolds {
     }
 
     /// Gives a hold to a session, unless another one has it.
-    pub(super) fn claim(self: &Arc<Self>, hold: &v1::Hold) -> Option<RenewedHold> {
+    pub(super) fn claim(
+        self: &Arc<Self>,
+        hold: &v1::Hold,
+        command: Option<Terms>,
+    ) -> Option<RenewedHold> {
         let id = hold.id.parse().ok()?;
         let ttl = Duration::from_millis(hold.ttl_ms);
 
@@ -126,7 +140,10 @@ impl LocalHolds {
 
         let (sender, answers) = watch::channel(None);
         let usage = Usage::Session { pause: Some(renewal_pause(ttl)), answers: sender };
-        table.change(id, |entry| entry.usage = usage);
+        table.change(id, |entry| {
+            entry.command = command;
+            entry.usage = usage;
+        });
         Some(RenewedHold { id, ttl, answers, holds: self.clone() })
     }
 
@@ -189,7 +206,8 @@ impl LocalHolds {
 
     pub(super) fn records(&self) -> BTreeMap<u64, Record> {
         self.select(|id, entry| {
-            Some((id.0, Record { state: entry.state?, lock: entry.lock.clone() }))
+            let Entry { lock, state, command, .. } = entry;
+            Some((id.0, Record { lock: lock.clone(), state: (*state)?, command: *command }))
         })
     }
 
@@ -214,6 +232,26 @@ impl LocalHolds {
         let describe =
             |id: &HoldId| table.entries[id].as_orphan(*id).expect("the index has only orphans");
         table.orphans.borrow().iter().map(describe).collect()
+    }
+
+    pub(super) fn is_orphan(&self, id: HoldId) -> bool {
+        self.table().orphans.borrow().contains(&id)
+    }
+
+    /// The locks and fencing tokens of the commands that run although their `roundelay lock` is gone.
+    pub(super) fn unsupervised(&self) -> Vec<(String, u64)> {
+        let candidates: Vec<_> = self.select(|id, entry| {
+            let State::Held { request, fence } = entry.state? else { return None };
+            let is_certain = entry.as_orphan(id).is_some_and(|orphan| orphan.is_unsupervised);
+            (is_certain || entry.command.is_some())
+                .then(|| (entry.lock.clone(), fence, request, is_certain))
+        });
+
+        let unsupervised =
+            candidates.into_iter().filter_map(|(lock, fence, request, is_certain)| {
+                (is_certain || Presence::has_lost_keeper(request)).then_some((lock, fence))
+            });
+        unsupervised.collect()
     }
 
     pub(super) fn orphan_count(&self) -> usize {
@@ -243,6 +281,11 @@ impl RenewedHold {
     pub(super) async fn next(&mut self) -> Renewed {
         self.answers.changed().await.expect("the entry lasts as long as `self`");
         self.answers.borrow_and_update().clone().expect("each change is an answer")
+    }
+
+    /// Returns whether a renewal has shown that the group no longer has the hold.
+    pub(super) fn has_ended(&self) -> bool {
+        self.answers.borrow().as_ref().is_some_and(|it| it.is_extended == Err(Loss::Ended))
     }
 
     /// Ends the renewals before a release. The session keeps the hold, so that no other one resumes it.
@@ -318,7 +361,8 @@ impl Entry {
         let State::Held { request, fence } = self.state? else { return None };
 
         let is_unsupervised = renewals >= RENEWALS_TO_RESUME;
-        Some(Orphan { id, lock: self.lock.clone(), request, fence, is_unsupervised })
+        let lock = self.lock.clone();
+        Some(Orphan { id, lock, request, fence, command: self.command, is_unsupervised })
     }
 
     fn end_orphan(&mut self) {
@@ -330,8 +374,11 @@ impl Entry {
     fn on_renewed(&mut self, renewed: Renewed) {
         match &mut self.usage {
             Usage::Session { pause, answers } => {
-                if renewed.is_extended.is_err() {
-                    *pause = None;
+                match renewed.is_extended {
+                    Ok(_) => {}
+                    // The command may miss its deadline, and its hold must not expire before it has ended (L7).
+                    Err(Loss::Broken(_)) if self.command.is_some() => {}
+                    Err(_) => *pause = None,
                 }
                 answers.send_replace(Some(renewed));
             }

@@ -3,9 +3,10 @@
 //! A hold can last a year, so its release is never given up. It waits for the group, and outlasts a restart of the agent.
 
 use super::{
+    command::Command,
     hold_calls::HoldCalls,
     hold_file::HoldFile,
-    local_holds::{LocalHolds, ORPHAN_PAUSE, State},
+    local_holds::{LocalHolds, ORPHAN_PAUSE, Orphan, State},
 };
 use crate::group::route::GROUP_TIMEOUT;
 use futures_util::{StreamExt as _, stream};
@@ -16,7 +17,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::Notify,
     task::JoinHandle,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 /// The most abandoned holds that are released at once. Without a majority, each such call dials all members.
@@ -99,18 +100,38 @@ impl Releaser {
 
     /// Releases each orphan when its command has ended. Returns when none is left.
     pub(super) async fn watch_orphans(&self) {
-        while timeout(ORPHAN_PAUSE, self.holds.no_orphans()).await.is_err() {
-            for orphan in self.holds.orphans() {
-                // The same processes had the connection to the agent, whose end also releases a lock.
-                if Presence::exists(orphan.request).is_ok_and(|exists| !exists) {
-                    self.abandon(&orphan.lock, orphan.id.into());
-                }
+        let orphans = stream::iter(self.holds.orphans());
+        orphans.for_each_concurrent(None, |orphan| self.watch_orphan(orphan)).await;
+    }
+
+    async fn watch_orphan(&self, Orphan { id, lock, request, fence, command, .. }: Orphan) {
+        // The same processes had the connection to the agent, whose end also releases a lock.
+        let closed = poll_until(|| Presence::exists(request).is_ok_and(|exists| !exists));
+        let ended = async {
+            match command {
+                Some(terms) => Command { request, fence, terms }.ended(&lock, closed).await,
+                None => closed.await,
             }
+        };
+
+        tokio::select! {
+            biased;
+            () = poll_until(|| !self.holds.is_orphan(id)) => {}
+            () = ended => if self.holds.is_orphan(id) { self.abandon(&lock, id.into()) },
         }
     }
 
     async fn end_all(&self, holds: Vec<(String, HoldIds)>) {
         let end = |(lock, ids): (String, HoldIds)| async move { self.calls.end(&lock, ids).await };
         stream::iter(holds).for_each_concurrent(CALLS_MAX, end).await;
+    }
+}
+
+async fn poll_until(is_done: impl Fn() -> bool) {
+    loop {
+        sleep(ORPHAN_PAUSE).await;
+        if is_done() {
+            return;
+        }
     }
 }

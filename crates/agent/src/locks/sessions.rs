@@ -27,7 +27,11 @@ use roundelay_client::{
     boot::{self, nanos},
     description::Description,
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::{oneshot, watch},
     time::{sleep, timeout},
@@ -123,9 +127,11 @@ impl LockSessions {
         }
     }
 
-    /// The locks of commands that nothing can stop, because they have no `roundelay lock` connected.
+    /// The locks of commands that may outlast this agent, because they have no `roundelay lock` connected.
     pub(crate) fn unsupervised(&self) -> Vec<String> {
-        self.holds.orphaned_locks()
+        let mut locks = BTreeSet::from_iter(self.holds.orphaned_locks());
+        locks.extend(self.holds.unsupervised().into_iter().map(|(lock, _)| lock));
+        locks.into_iter().collect()
     }
 
     /// Returns the deadline of the client that has this fencing token, if there is one.

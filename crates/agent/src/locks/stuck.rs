@@ -1,9 +1,6 @@
 //! Says why a lock does not become free by itself, or only late.
 
-use super::{
-    grants::Grants,
-    local_holds::{LocalHolds, Orphan},
-};
+use super::{grants::Grants, local_holds::LocalHolds};
 use crate::{health::lease_wait, os};
 use roundelay::{Name, host::thread::spawn_blocking};
 use roundelay_client::{
@@ -53,15 +50,15 @@ pub(super) async fn on_this_machine(
         reasons.insert(lock.to_string(), reason);
     }
 
-    for Orphan { lock, fence, .. } in holds.orphans().into_iter().filter(|it| it.is_unsupervised) {
+    for (lock, fence) in holds.unsupervised() {
         let variables = [format!("ROUNDELAY_LOCK={lock}"), format!("ROUNDELAY_FENCE={fence}")];
         let process = spawn_blocking(move || os::process_with(&variables)).await.ok().flatten();
         let process = process.unwrap_or_else(|| format!("a process with ROUNDELAY_FENCE={fence}"));
 
         let cause =
             format!("its `roundelay lock` is gone, but {process} on {name} still holds the lock");
-        let risk = "Nothing stops that process if the lock is lost or broken";
-        reasons.insert(lock, observed(format!("{cause}. {risk}")).with_headline(cause));
+        let remedy = "End that process, because the agent may be unable to";
+        reasons.insert(lock, observed(cause).with_remedy(remedy));
     }
     reasons
 }

@@ -25,6 +25,7 @@ use held::HeldLock;
 use roundelay_client::{
     api::v1,
     link::{FENCE, GRANTS, grants_with},
+    presence::MARKS,
     waits::{LOCK, LOCKS},
 };
 use roundelay_program::{args::Format, log};
@@ -230,7 +231,7 @@ async fn acquire(
     args: &Lock,
     reporter: Reporter,
 ) -> anyhow::Result<Option<HeldLock>> {
-    let request = request(args, reporter)?;
+    let request = request(args, reporter)?.for_command(args.close);
     check_schedule(request.job(), None, args, reporter);
 
     loop {
@@ -280,6 +281,7 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
 
     let granted = held.holder.granted;
     let grants = grants_with(held.holder.grant(args.name.to_string()));
+    let marks = env::var(MARKS).unwrap_or_default() + &held.holder.call.mark(granted.fence);
     let same_agent = SameAgent::new(&args.target, &held.holder.call.agent);
     let run = |words: &[OsString]| {
         let mut command = Command::new(&words[0]);
@@ -298,6 +300,7 @@ fn start(held: &HeldLock, args: &Lock, [stdin, stdout, stderr]: &Streams) -> io:
             .env(LOCKS, format!("{}{}\n", env::var(LOCKS).unwrap_or_default(), args.name))
             .env(FENCE, granted.fence.to_string())
             .env(GRANTS, &grants)
+            .env(MARKS, &marks)
             .envs(granted.slot.map(|slot| ("ROUNDELAY_SLOT", slot.to_string())))
             .envs(held.job_variables.iter().cloned())
             .spawn()

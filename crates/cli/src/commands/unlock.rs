@@ -9,6 +9,7 @@ use crate::{args::client::Unlock, report::UnlockReport};
 use anyhow::Context as _;
 use roundelay_client::{
     api::{user_name, v1},
+    calls::members,
     connection::Agent,
     holds::{LockChange, explain, unreachable_holder},
     link::{Link, Patience, Policy},
@@ -16,6 +17,7 @@ use roundelay_client::{
 };
 use roundelay_program::output::{HolderLine, Output, Printable as _, join_with_and};
 use std::{
+    collections::BTreeSet,
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -26,6 +28,8 @@ use tokio::time::sleep;
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between checks whether they have ended.
 const STOP_POLL: Duration = Duration::from_millis(100);
+
+const UNCERTAIN: &str = "the lock is broken, but may not be free yet";
 
 pub(super) async fn run(Unlock { name, id, fence, call, .. }: Unlock) -> anyhow::Result<ExitCode> {
     with_link(&call, Awaited::Change, Patience::only_within(call.timeout), async |link, output| {
@@ -69,9 +73,38 @@ async fn break_lock(
     output.report(report).await;
 
     anyhow::ensure!(is_complete, unreachable_holder(&lock, &machines));
-    let outcome = wait_for_commands(link, lock, &holders).await;
-    output.report(outcome.context("the lock is broken, but may not be free yet")?).await;
+    let outcome = wait_for_commands(link, lock.clone(), &holders).await.context(UNCERTAIN)?;
+    let running = machines_with_commands(link, &outcome, &holders).await;
+    output.report(outcome).await;
+
+    let running = running.context(UNCERTAIN)?;
+    anyhow::ensure!(
+        running.is_empty(),
+        "the lock {lock} is broken, but its command on {} may still run; wait for it, or end it there",
+        join_with_and(running.iter())
+    );
     Ok(())
+}
+
+/// Returns the machines on which one of the `broken` holders may still run a command. Dead machines do not count.
+async fn machines_with_commands(
+    link: &mut Link,
+    outcome: &UnlockReport,
+    broken: &[HolderLine],
+) -> anyhow::Result<BTreeSet<String>> {
+    let UnlockReport::AfterBreak { remaining, .. } = outcome else { return Ok(BTreeSet::new()) };
+    let mut commands: Vec<&HolderLine> = remaining.iter().collect();
+    commands.retain(|holder| !holder.detached && broken.iter().any(|it| it.fence == holder.fence));
+
+    // An agent that renews a lock is alive. One that does not may have lost sight of its command.
+    if commands.iter().any(|holder| holder.unrenewed) {
+        let nodes = link.repeat(Policy::Prompt, async |link| members(&link.agent).await).await?;
+        let is_up = |name: &str| {
+            nodes.members.iter().any(|it| it.name == name && it.state() == v1::member::State::Up)
+        };
+        commands.retain(|holder| !holder.unrenewed || is_up(&holder.member));
+    }
+    Ok(commands.iter().map(|holder| holder.machine().to_owned()).collect())
 }
 
 /// Says that there is no such holder, once that is certain. Nobody can tell a command on a lost member to stop.

@@ -144,11 +144,13 @@ fn describe_wait(lock: &str, holder: &HolderLine) -> String {
     let when = holder.expires_ms.map_or_default(|ms| format!(" in {}", lasting(ms)));
 
     let state = if holder.detached {
-        format!("the detached lock of {machine} cannot be renewed, and expires{when}")
-    } else {
+        format!("the detached lock of {machine} cannot be renewed, and is free{when}")
+    } else if holder.unrenewed {
         format!(
             "the command on {machine} has not reported its end. The lock is free when it does, or when it expires{when}"
         )
+    } else {
+        format!("the command on {machine} still runs, and keeps the lock until it ends")
     };
 
     match &holder.hold {

@@ -70,6 +70,18 @@ pub struct LockRequest {
     /// their work must not have started.
     #[prost(uint32, tag = "18")]
     pub attempt: u32,
+    /// Set by `roundelay lock`, whose command inherits this connection. The agent keeps the lock until the command has
+    /// ended, even after its deadline, and stops the command if `roundelay lock` is killed.
+    #[prost(bool, tag = "19")]
+    pub runs_command: bool,
+    /// With "runs_command": processes of the command may go on after the release.
+    #[prost(bool, tag = "20")]
+    pub leaves_processes: bool,
+    /// With "runs_command": the process that starts the command, and the inode of its PID namespace on Linux.
+    #[prost(uint32, tag = "21")]
+    pub keeper: u32,
+    #[prost(uint64, tag = "22")]
+    pub pid_namespace: u64,
 }
 /// A lock that belongs to the group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -924,6 +936,9 @@ pub struct LockHolder {
     /// Set if "member" has only granted the lock, and has not said on which machine its client runs.
     #[prost(bool, tag = "12")]
     pub machine_unknown: bool,
+    /// Set for a detached hold: its holder has to stop this many milliseconds before "expires_ms", because clocks differ.
+    #[prost(uint64, tag = "13")]
+    pub margin_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {}

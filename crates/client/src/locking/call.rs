@@ -14,7 +14,7 @@ use crate::{
     connection::{Agent, NoAgent},
     connector::Connector,
     link::{Link, Patience, Policy},
-    presence::Presence,
+    presence::{self, Presence},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
 use std::{
@@ -51,6 +51,8 @@ pub struct LockCall {
     /// Passes each further connection to the other processes of the work. It can then only resume this lock.
     pub share: Share,
     presence: Presence,
+    /// Shows the agent that this process watches a command.
+    _keeper: Option<Presence>,
 }
 
 /// A change of the lock. Times are on the boot clock.
@@ -82,7 +84,10 @@ impl LockCall {
         ticket: u64,
         events: Streaming<v1::LockEvent>,
     ) -> io::Result<Self> {
+        let keeper = request.runs_command.then(|| Presence::of_keeper(request.request_id));
+
         Ok(Self {
+            _keeper: keeper.transpose()?,
             presence: Presence::new(request.request_id)?,
             agent,
             connector,
@@ -99,6 +104,11 @@ impl LockCall {
     /// The descriptors that keep this connection open, and that a restarted agent looks for.
     pub fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
         self.agent.socket.descriptor().into_iter().chain([self.presence.as_fd()])
+    }
+
+    /// The text by which the agent finds the processes of the grant with this fencing token.
+    pub fn mark(&self, fence: u64) -> String {
+        presence::mark(self.request.request_id, fence)
     }
 
     /// Tells the agent that the work has begun to stop. An agent that stops, too, then waits for the release.

@@ -127,6 +127,17 @@ impl<W: Waiter> Request<W> {
         })
     }
 
+    /// Says that a child of this process will inherit the connection. With `leaves_processes`, some may go on after the release.
+    #[must_use]
+    pub fn for_command(mut self, leaves_processes: bool) -> Self {
+        let message = &mut self.options.message;
+        message.runs_command = true;
+        message.leaves_processes = leaves_processes;
+        message.keeper = std::process::id();
+        message.pid_namespace = crate::presence::pid_namespace().unwrap_or_default();
+        self
+    }
+
     pub fn job(&self) -> Option<&JobCall> {
         self.job.as_ref()
     }

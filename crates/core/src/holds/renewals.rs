@@ -4,7 +4,7 @@
 
 use super::{
     exchange::{Exchange, Members, TICK},
-    hold::{HoldId, State},
+    hold::{Hold, HoldId, State},
     machine::{Cx, Holds, answer},
     mutation::Mutation,
     types::{Answer, Body, Refusal, Renewal},
@@ -96,9 +96,10 @@ impl Holds {
     pub(super) fn on_renew(&mut self, from: usize, number: u64, ids: &[HoldId], cx: &mut Cx<'_>) {
         let mut refused = Vec::new();
         for id in ids {
-            if self.is_renewable(*id) {
+            if self.can_last_longer(*id) {
                 self.restart_timer(*id, cx.now());
-            } else {
+            }
+            if !self.is_renewable(*id) {
                 refused.push(*id);
             }
         }
@@ -129,8 +130,10 @@ impl Holds {
         self.renewals.not_before = cx.now() + TICK;
 
         let wanted = requests.values().flatten().copied();
-        let accepted: BTreeSet<HoldId> = wanted.filter(|id| self.is_renewable(*id)).collect();
+        let mut accepted: BTreeSet<HoldId> =
+            wanted.filter(|id| self.can_last_longer(*id)).collect();
         let ids: Vec<HoldId> = accepted.iter().copied().collect();
+        accepted.retain(|id| self.is_renewable(*id));
 
         let number = self.next_exchange();
         let exchange =
@@ -166,10 +169,21 @@ impl Holds {
         }
     }
 
+    /// Returns whether a renewal restarts the timer of a hold, even if it fails.
+    fn can_last_longer(&self, id: HoldId) -> bool {
+        // Suppose an operator breaks the hold of a command that nobody can stop. If the hold expired, the next holder
+        // would start beside that command. So its agent goes on renewing it, which gives nobody a deadline (L7). No
+        // agent watches the work under a detached hold, so that has to expire.
+        let is_kept =
+            |hold: &Hold| matches!(hold.state, State::Broken(_)) && !hold.terms.is_detached;
+        self.is_renewable(id) || self.table.get(id).is_some_and(is_kept)
+    }
+
+    /// Returns whether a renewal can extend the deadline of the holder.
     fn is_renewable(&self, id: HoldId) -> bool {
         // Suppose all members have closed a hold, and A is about to end it. A renewal that
-        // overtakes the end would give the holder another ttl, just before the lock becomes free. A
-        // broken hold that could be renewed would never expire (L3, L7).
+        // overtakes the end would give the holder another ttl, just before the lock becomes free. The
+        // holder of a broken hold would never stop (L3, L7).
         self.table.is_held(id) || (self.omits(Mutation::RenewsClosed) && self.table.contains(id))
     }
 

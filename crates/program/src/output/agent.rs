@@ -137,6 +137,9 @@ pub struct HolderLine {
     /// The time until a hold has expired, unless it is renewed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_ms: Option<u64>,
+    /// The holder of a detached lock has to stop this long before that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub margin_ms: Option<u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub detached: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,18 +163,27 @@ impl HolderLine {
 
     /// The note and the state of the holder, as parts of a sentence.
     pub fn remarks(&self) -> Vec<String> {
-        // The agent of a running command renews its hold, so that time would mislead.
-        let is_expiring = self.detached || self.unrenewed || self.broken_by.is_some();
         let remarks = [
             self.machine_unknown.then(|| format!("granted by {}", self.member)),
             self.note.as_ref().map(|note| format!("\"{note}\"")),
             self.broken_by.as_ref().map(|name| format!("broken by {name}")),
             self.detached.then(|| "detached".into()),
             self.unrenewed.then(|| "no longer renewed".into()),
-            self.expires_ms.filter(|_| is_expiring).map(|ms| format!("expires in {}", lasting(ms))),
+            self.expiry(),
             self.hold.as_ref().map(|id| format!("id {id}")),
         ];
         remarks.iter().flatten().map(|remark| escape(remark)).collect()
+    }
+
+    /// Says when the holder of a detached lock has to stop, or when a hold that nobody renews is free.
+    fn expiry(&self) -> Option<String> {
+        // The agent of a running command renews its hold, so that time would mislead.
+        let free_ms = self.expires_ms.filter(|_| self.detached || self.unrenewed)?;
+
+        Some(match free_ms.checked_sub(self.margin_ms.unwrap_or_default()) {
+            Some(valid_ms) => format!("expires in {}", lasting(valid_ms)),
+            None => format!("expired, free in {}", lasting(free_ms)),
+        })
     }
 }
 
@@ -198,6 +210,7 @@ impl From<v1::LockHolder> for HolderLine {
             held_ms: holder.held_ms,
             note: unless_empty(holder.note),
             expires_ms: holder.expires_ms,
+            margin_ms: Some(holder.margin_ms).filter(|ms| *ms > 0),
             detached: holder.detached,
             broken_by: unless_empty(holder.broken_by),
             hold: unless_empty(holder.hold),
@@ -288,6 +301,10 @@ mod tests {
             ..running
         };
         let text = r#"held by web2 for 3 min ("v2\u{202e}", broken by ann, detached, expires in 9 s, id 0f)"#;
-        assert_eq!(describe(broken), text);
+        assert_eq!(describe(broken.clone()), text);
+
+        let with_margin = |margin_ms| describe(v1::LockHolder { margin_ms, ..broken.clone() });
+        assert!(with_margin(2000).contains("detached, expires in 7 s,"));
+        assert!(with_margin(10_000).contains("detached, expired, free in 9 s,"));
     }
 }

@@ -18,6 +18,8 @@ fn any_machine_renews_and_releases() {
         for part in ["held by web3", "\"release 2.1\"", "detached, expires in ", id] {
             assert_contains(&text, part);
         }
+        // This is the deadline of the holder, without the margin for clocks.
+        assert!(text.contains("expires in 2") || text.contains("expires in 30 min"), "{text}");
     }
 
     // A wrong id, and the id of another lock, change nothing.

@@ -45,7 +45,10 @@ fn holder_that_no_longer_renews_is_shown() {
 #[test]
 fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
     let mut group = Group::joined(3, "");
-    let (mut holder, command) = start_held(&group, 2, "backup", "");
+    // Without its environment, the agent cannot find the command.
+    let mut holder =
+        group.spawn(2, "lock backup -- env -u _ROUNDELAY_COMMANDS sh -c echo $$; read line");
+    let command = holder.line();
     let file = group.dir.join("web3/local-holds.json");
     wait_until("the record", || fs::read_to_string(&file).is_ok_and(|it| it.contains("backup")));
 
@@ -55,8 +58,9 @@ fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
     group.kill(&[2]);
     start_again(&mut group, 2);
 
-    // The hold would have expired within this time.
-    group.spawn(0, "lock backup --timeout 15s -- true").expect_exit(75);
+    // The hold would have expired while this waits.
+    group.spawn(0, "unlock backup --break").finish().reports(1, "on web3 may still run");
+    group.spawn(0, "lock backup --try -- true").expect_exit(75);
     assert!(is_alive(&command));
     group.wait_output(2, "locks", &format!("sh (process {command})"));
 

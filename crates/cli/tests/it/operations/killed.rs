@@ -1,12 +1,15 @@
 //! If `roundelay lock` is killed, its command ends, and the next client gets the lock at once.
 
 use crate::harness::{
-    Group, PROGRAM, SOON,
+    Group, PROGRAM, Process, SOON,
     calls::{Client, connect},
     is_alive, is_available, most_rounds, ms, signal, wait_until,
 };
 use rustix::process::{Pid, Signal, kill_process};
-use std::time::{Duration, Instant};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 use tokio::{runtime::Builder, time::timeout};
 
 /// The time limit from the death of a client to the next grant, on a busy machine.
@@ -66,6 +69,93 @@ fn orphans_end_before_next_grant() {
         }
     }
     group.stop();
+}
+
+/// Kills `roundelay lock` and its keeper, so that neither notices the end of the other.
+fn kill_both(holder: &mut Process) {
+    let keeper = holder.child();
+    holder.signal("STOP");
+    signal(&keeper, "KILL");
+    holder.kill();
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux shows the processes to the agent")]
+fn agent_stops_the_command_if_both_processes_are_killed() {
+    let mut group = Group::joined(2, "");
+    // This command closes the connection to the agent, and its child has its own environment and session.
+    let python = "python3 -c import os, subprocess as s; os.closerange(3, 999); \
+                  p = s.Popen(['/bin/sleep', '999'], env={}, start_new_session=True); \
+                  print(p.pid, flush=True); p.wait()";
+    let deaf = "sh -c trap '' TERM; sleep 999 & echo $!; wait";
+
+    for (command, restarts) in [(python, false), (deaf, false), (deaf, true)] {
+        let mut holder =
+            group.spawn(0, &format!("lock nightly --ttl 1h --grace 100ms -- {command}"));
+        let pid = holder.line();
+
+        if restarts {
+            let records = || fs::read_to_string(group.dir.join("web1/local-holds.json"));
+            let fence = group.json(0, "locks nightly")["locks"][0]["fence"].to_string();
+            wait_until("the record", || records().is_ok_and(|it| it.contains(&fence)));
+            group.kill(&[0]);
+        }
+        kill_both(&mut holder);
+        if restarts {
+            group.start(0, "--data-dir $NAME");
+        }
+
+        group.spawn(1, "lock nightly --timeout 1m -- true").expect_exit(0);
+        assert!(!is_alive(&pid), "{pid} still runs");
+    }
+    group.stop();
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux shows the processes to the agent")]
+fn lock_stays_taken_for_a_command_without_descriptors_and_environment() {
+    let mut group = Group::joined(1, "");
+    let python = "python3 -c import os; os.closerange(3, 999); print(flush=True); input()";
+    let mut holder =
+        group.spawn(0, &format!("lock nightly -- env -u _ROUNDELAY_COMMANDS {python}"));
+    holder.line();
+
+    // The agent has seen the command by then.
+    group.spawn(0, "lock nightly --timeout 1500ms -- true").expect_exit(75);
+    kill_both(&mut holder);
+    group.spawn(0, "lock nightly --timeout 500ms -- true").expect_exit(75);
+
+    holder.say("");
+    group.ok(0, "lock nightly -- true");
+    group.stop();
+}
+
+#[test]
+fn broken_lock_stays_taken_for_a_command_that_the_agent_may_not_stop() {
+    // Root without the right to send signals to other users.
+    let (restricted, other_user) = ("--bounding-set -kill", "setpriv --reuid 65534");
+    if !is_available("setpriv (for root)", &format!("setpriv {restricted} {other_user} true")) {
+        return;
+    }
+    let group = Group::new(1);
+    let line = group.agent_line(0, "--data-dir $NAME --output json");
+    let mut agent = group.dir.start_other("setpriv", &format!("{restricted} '{PROGRAM}' {line}"));
+    agent.wait_for("view");
+
+    let line = format!("lock nightly --ttl 2s -- {other_user} sh -c echo $$; read line");
+    let mut holder = group.spawn(0, &line);
+    let command = holder.line();
+    kill_both(&mut holder);
+
+    let _break = group.spawn(0, "unlock nightly --break");
+    group.wait_output(0, "locks", "broken by");
+    group.wait_output(0, "locks", "its `roundelay lock` is gone");
+    group.spawn(0, "lock nightly --timeout 4s -- true").expect_exit(75);
+    assert!(is_alive(&command));
+
+    holder.say("");
+    group.ok(0, "lock nightly -- true");
+    agent.stop();
 }
 
 /// The process has a message to print, but its stderr is a full pipe.

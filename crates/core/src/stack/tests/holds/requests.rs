@@ -162,6 +162,27 @@ fn broken_hold_blocks_its_lock_until_the_release() {
     assert!(fleet.granted(rival).is_some());
 }
 
+#[test]
+fn broken_hold_lasts_while_it_is_renewed_unless_it_is_detached() {
+    for terms in [terms(TTL), detached()] {
+        let is_detached = terms.is_detached;
+        let mut fleet = Fleet::new(3, None);
+        let guard = fleet.guard(0, Access::Exclusive);
+        let hold = fleet.convert(guard, terms).id;
+        let rival = fleet.wait(1, Access::Exclusive);
+        fleet.ask(1, breaking);
+
+        for _ in 0..4 {
+            assert!(!fleet.extends(2, hold));
+            fleet.run(TTL / 2);
+        }
+        assert_eq!(fleet.granted(rival).is_some(), is_detached);
+
+        fleet.run(TTL);
+        assert!(fleet.granted(rival).is_some());
+    }
+}
+
 /// The late member could otherwise propose a view in which the hold is not broken.
 #[test]
 fn break_waits_for_a_take_that_it_has_overtaken() {
