@@ -20,6 +20,10 @@ pub(super) fn open(_: &Path) -> Result<Database> {
     unreachable!("{DISABLED}")
 }
 
+pub(super) fn open_to_read(_: &Path) -> Result<Database> {
+    unreachable!("{DISABLED}")
+}
+
 pub(super) fn open_with_reserve(_: &Path) -> Result<Database> {
     unreachable!("{DISABLED}")
 }

@@ -10,11 +10,17 @@ use super::{
 };
 use crate::host::disk;
 use redb::{
-    ReadableDatabase as _, ReadableTable as _, TableDefinition, TableError, WriteTransaction,
+    ReadableDatabase as _, ReadableTable as _, StorageBackend as _, TableDefinition, TableError,
+    WriteTransaction, backends::InMemoryBackend,
 };
 use reserving::ReservingFile;
 use roundelay_core::multicast::LogEntry;
-use std::{collections::BTreeMap, fs::File, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    path::Path,
+};
 
 type Rows = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
@@ -40,6 +46,22 @@ pub(super) fn create(path: &Path, record: Option<&[u8]>) -> Result<()> {
 
 pub(super) fn open(path: &Path) -> Result<Database> {
     settings().open(path).map_err(|error| explain(error.into(), "open", path))
+}
+
+/// Opens a file only to read it. Even that makes redb write, which a full disk refuses if a copy shares the blocks of the
+/// file. The result is then a copy in memory.
+pub(super) fn open_to_read(path: &Path) -> Result<Database> {
+    match open(path) {
+        Err(StorageError::Io { source, .. }) if disk::is_full(&source) => {}
+        opened => return opened,
+    }
+
+    let content = fs::read(path).map_err(failed("read", path))?;
+    let memory = InMemoryBackend::new();
+    let copied = memory.set_len(content.len() as u64).and_then(|()| memory.write(0, &content));
+    copied.map_err(|error| explain(error.into(), "read", path))?;
+
+    settings().create_with_backend(memory).map_err(|error| explain(error.into(), "open", path))
 }
 
 /// Opens a file that has to take further changes when the disk is full.

@@ -250,7 +250,7 @@ fn load(path: &Path) -> Result<(Saved, Found), StorageError> {
         return Ok((Saved::default(), Found::Nothing));
     }
 
-    let database = backend::open(path)?;
+    let database = backend::open_to_read(path)?;
     let damaged =
         || StorageError::Damaged { path: path.to_owned(), reason: "a value is not valid".into() };
 
