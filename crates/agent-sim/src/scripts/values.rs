@@ -208,3 +208,25 @@ fn value_outlasts_the_observer_that_has_set_it() {
         assert_eq!(get(fleet, 0).payload, "new");
     });
 }
+
+/// The other member was removed later, and lacks the value, too. Both were a majority of the view that the first one knows.
+#[test]
+fn removed_members_do_not_vouch_for_each_other() {
+    on_fleet(Setup { latency: millis(60), ..Setup::of(4) }, |fleet| {
+        set(fleet, 2, "old");
+        fleet.wait(millis(500));
+        fleet.isolate(0);
+        fleet.wait(secs(5));
+        fleet.isolate(1);
+        set(fleet, 2, "new");
+        fleet.wait(secs(9));
+
+        fleet.heal();
+        fleet.cut_off(&[0, 1]);
+        let reader = fleet.spawn(0, first_without_warning());
+        fleet.wait(secs(3));
+
+        fleet.heal();
+        assert_eq!(fleet.join(reader).payload, "new");
+    });
+}

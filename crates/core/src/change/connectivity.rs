@@ -47,6 +47,8 @@ pub(super) struct Connectivity {
     pub(super) beats_due: Option<Time>,
     /// The members that count as unreachable, although a later instance may be running (V7).
     absent: u64,
+    /// The members that have been out of reach since their last beat in this view.
+    lapsed: u64,
     /// The voters that have sent a beat in this heartbeat interval, and in the previous one.
     recent: [u64; 2],
 }
@@ -54,12 +56,21 @@ pub(super) struct Connectivity {
 impl Connectivity {
     pub(super) fn new(view: &View, me: usize, beats_due: Time) -> Self {
         let reported = vec![None; view.len()];
-        Self { me, reported, late: 0, beats_due: Some(beats_due), absent: 0, recent: [0; 2] }
+        Self {
+            me,
+            reported,
+            late: 0,
+            beats_due: Some(beats_due),
+            absent: 0,
+            lapsed: 0,
+            recent: [0; 2],
+        }
     }
 
     /// Notes a beat, and returns whether it is the first one of this member.
     pub(super) fn on_beat(&mut self, from: usize, hears: u64) -> bool {
         self.absent &= !(1 << from);
+        self.lapsed &= !(1 << from);
         self.recent[0] |= 1 << from;
         self.set_late(from, !contains(hears, from));
         self.reported[from].replace(hears | 1 << from).is_none()
@@ -103,6 +114,15 @@ impl Connectivity {
     pub(super) fn heard(&self, view: &View, links: &Links) -> u64 {
         let present = all(view.len()) & !self.absent;
         select(present, |p| links.reaches(view.members[p].id)) | 1 << self.me
+    }
+
+    /// Notes which members this one hears, and returns those that count for its quorum.
+    ///
+    /// Suppose A is cut off, and the group continues without it. Later A reaches B again. By the last beat of B, both would
+    /// still share a view, and A would call its data current. So a member that was out of reach counts only after a new beat.
+    pub(super) fn update_voters(&mut self, heard: u64) -> u64 {
+        self.lapsed |= all(self.reported.len()) & !heard;
+        self.mutual(heard) & !self.lapsed
     }
 
     /// The heard members that also hear this one.

@@ -77,8 +77,8 @@ impl MemberState {
     }
 
     /// Reports when this member loses or regains its quorum.
-    fn update_quorum(&self, node: &mut Local, cx: &mut Cx<'_>) {
-        let voters = self.connectivity.mutual(self.heard(node)) | self.heard_witness();
+    fn update_quorum(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        let voters = self.connectivity.update_voters(self.heard(node)) | self.heard_witness();
         let has_quorum = self.quorum().is_reached(voters);
         if node.quorum != has_quorum {
             node.quorum = has_quorum;
