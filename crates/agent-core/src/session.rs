@@ -125,7 +125,8 @@ impl Session {
         let has_tried = match (&input, self.request) {
             // A short hold can expire while the first take waits for the next view. The second one is quick then.
             (Input::Taken { .. }, Request::Take { id, .. }) => id != self.config.first_id,
-            _ => matches!(input, Input::NotTaken(_)),
+            (Input::NotTaken(_), _) => true,
+            _ => self.hold.as_ref().is_some_and(|hold| hold.id != self.config.first_id),
         };
 
         self.note(input);
@@ -153,8 +154,22 @@ impl Session {
                 [Some(of_carrier), self.next_request(), self.exit_by].into_iter().flatten().min()
             }
             Stage::Stopping => Some(self.deadline),
+            Stage::Waiting if self.awaits_renewal() => Some(self.carrier().until()),
             Stage::Waiting | Stage::Stopped | Stage::Ended => None,
         }
+    }
+
+    /// Returns whether the client starts only after a renewal, because its take has used up most of the time to live (L17).
+    ///
+    /// Suppose the ttl is 10 s, and the take waits 9 s for a view change and a slow disk. The ttl counts from the request, so
+    /// the client would be stopped just after its start. A renewal waits for no disk. A detached client renews by itself.
+    pub fn awaits_renewal(&self) -> bool {
+        let is_short = |hold: &Hold| hold.until < self.now + hold.ttl / 2;
+
+        self.stage == Stage::Waiting
+            && self.config.take != Take::Detached
+            && self.guard.is_some()
+            && matches!(self.carrier(), Carrier::Hold(hold) if is_short(hold))
     }
 
     /// Returns whether the client may be at work, and depends on this session.
@@ -341,6 +356,7 @@ impl Session {
             (Carrier::Guard(_), Take::Required | Take::Detached) => {
                 return self.stop(Loss::NotStored);
             }
+            _ if self.awaits_renewal() => return,
             // A client that has waited for its hold leaves no guard behind, however soon its machine fails.
             (Carrier::Hold(_), _) if self.guard.is_some() => self.request = Request::Release,
             _ => {}

@@ -310,3 +310,26 @@ fn waiting_client_gets_one_more_take_if_the_first_comes_too_late() {
     assert_eq!(session.at(11_000, TAKEN), [ReleaseHold, Effect::Take(NEXT_ID)]);
     assert_eq!(session.at(22_000, TAKEN), [Refuse(Loss::NotStored), Finish]);
 }
+
+#[test]
+fn waiting_client_starts_only_after_a_renewal_if_its_take_was_slow() {
+    let after_slow_take = || {
+        let mut session = waiting(Take::Required);
+        assert_eq!(session.at(9000, TAKEN), []);
+        assert_eq!(session.next_timer(), Some(at(10_000)));
+        session
+    };
+
+    let mut session = after_slow_take();
+    assert_eq!(
+        session.at(9200, renewed(9100, Ok(true), false)),
+        [Announce(Some(ID)), ReleaseGuard]
+    );
+    assert_eq!(session.at(9300, Input::GuardReleased), [Start(at(19_100))]);
+
+    // Without a renewal, it gets one more take.
+    let mut session = after_slow_take();
+    assert_eq!(session.at(10_000, Input::Timer), [ReleaseHold, Effect::Take(NEXT_ID)]);
+    assert_eq!(session.at(19_000, Input::Taken { id: NEXT_ID, ttl: TTL }), []);
+    assert_eq!(session.at(20_000, Input::Timer), [Refuse(Loss::NotStored), Finish]);
+}

@@ -7,6 +7,7 @@ use crate::{
 };
 use roundelay_client::api::v1;
 use std::time::Duration;
+use tokio::time::timeout;
 
 const SLOW: Duration = secs(6);
 
@@ -171,5 +172,24 @@ fn removal_of_a_slow_member_stops_only_the_new_commands_of_its_observer() {
         let newer = fleet.hold(OBSERVER, "newer");
         fleet.wait(secs(20));
         assert_eq!([older.is_running(), newer.is_running()], [true, false]);
+    });
+}
+
+/// The time to live counts from the request, and the disk uses up most of it.
+#[test]
+fn command_does_not_start_on_the_last_of_its_hold() {
+    on_fleet(Setup::of(2), |fleet| {
+        let _renewed = fleet.hold(0, "service");
+        fleet.wait(secs(1));
+        fleet.slow_down_disk(1, millis(9500));
+
+        for _ in 0..4 {
+            let keeps_lock = fleet.call(0, async |client| {
+                let guard = client.lock("slow").ttl(secs(10)).await.unwrap();
+                let is_kept = timeout(secs(2), guard.lost()).await.is_err();
+                is_kept && guard.release().await.is_ok()
+            });
+            assert!(keeps_lock);
+        }
     });
 }

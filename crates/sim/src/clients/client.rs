@@ -264,7 +264,14 @@ impl Client {
             }
             _ => session::Input::NotTaken(NotTaken::Refused),
         };
-        self.step(input, world)
+        self.step(input, world)?;
+
+        if let Some(id) = self.hold
+            && self.session.as_ref().is_some_and(ClockedSession::awaits_renewal)
+        {
+            self.calls.renew(id, world);
+        }
+        Ok(())
     }
 
     /// Checks the result of a renewal against the ledger, and translates it for the session.

@@ -156,6 +156,10 @@ impl ClockedSession {
         Self { session: Session::new(config, clock.shows(world.now)), clock, alarm: Time::ZERO }
     }
 
+    pub(super) fn awaits_renewal(&self) -> bool {
+        self.session.awaits_renewal()
+    }
+
     /// Handles an input, and queues `timer` for when the session needs it.
     pub(super) fn handle(
         &mut self,
