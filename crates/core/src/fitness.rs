@@ -59,7 +59,7 @@ pub(crate) struct Handicap {
 /// What a member says about itself with one heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// The node has no disk, a handicap, or no result since the previous heartbeat.
+    /// The node has a handicap, or no result since the previous heartbeat.
     Unknown,
     Fit,
     Unfit,
@@ -138,18 +138,23 @@ impl Fitness {
 
         self.last = Some(took);
         self.failure = failure;
-        self.is_recent = true;
-        self.tested_at = now;
 
         if took > QUICK || failure.is_some() {
             self.prolong_rest(now);
         }
+        self.end_test(now)
+    }
+
+    /// Ends a test. A node without a disk has nothing to write, so it calls only this.
+    pub(crate) fn end_test(&mut self, now: Time) -> Option<Event> {
+        self.is_recent = true;
+        self.tested_at = now;
         self.rest.take_if(|_| self.rest_until <= now).map(|_| Event::Recovered)
     }
 
     /// Takes a stall that has just ended.
     pub(crate) fn on_stalled(&mut self, took: Duration, now: Time) -> Option<Event> {
-        if !self.has_disk() || took <= QUICK {
+        if took <= QUICK {
             return None;
         }
 

@@ -162,7 +162,8 @@ impl Stack {
 
     /// Returns whether a client should take its hold before it starts, because a guard would be at risk. If this member
     /// misses another one, a take waits for the next view, which may leave this member out. If this node has just stalled,
-    /// the next stall may outlast the guard. If little of the lease is left, the client could be stopped just after its start.
+    /// the next stall may outlast the guard, and so may the wait for another member that stalls. If little of the lease is left,
+    /// the client could be stopped just after its start.
     pub fn advises_hold(&self, now: Time) -> bool {
         if self.group.as_ref().is_some_and(|group| group.fitness.has_stalled(now)) {
             return true;
@@ -175,8 +176,10 @@ impl Stack {
         // A working majority renews the lease when half of it is left.
         let is_lease_short =
             self.lock().is_some_and(|lock| lock.lease_until(now) < now + view.lease * 2 / 5);
+        let is_lease_at_risk =
+            self.role.as_ref().is_some_and(|it| it.roles.machine.is_lease_at_risk(now));
 
-        holds.obstacle().is_none() && (misses_member || is_lease_short)
+        holds.obstacle().is_none() && (misses_member || is_lease_short || is_lease_at_risk)
     }
 
     /// Returns the state for status reports.

@@ -77,8 +77,8 @@ impl Node {
         self.inspect(move |core| Some(core.gossip()?.member(me)?.life)).await
     }
 
-    /// Returns why this node is unfit to vote, or why it still stays out of the view. Only a node with a data directory
-    /// judges itself.
+    /// Returns why this node is unfit to vote, or why it still stays out of the view. A fixed member without a data
+    /// directory does not judge itself.
     #[doc(hidden)]
     pub fn unfitness(&self) -> Option<Unfitness> {
         *self.shared().unfitness.borrow()

@@ -8,7 +8,10 @@ use crate::{
     millis, secs,
     trial::Trial,
 };
-use roundelay_client::api::v1::{self, lock_event::Kind};
+use roundelay_client::{
+    Error,
+    api::v1::{self, lock_event::Kind},
+};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -44,6 +47,16 @@ impl Fleet {
             };
             timeout(secs(seconds), lost).await.is_err()
         })
+    }
+
+    /// Starts programs that each ask for a lock of their own, 400 ms after each other. Each ends if it loses its lock.
+    fn hold_in_turn(&mut self, at: usize, count: u32) -> Vec<Program<Error>> {
+        let hold = async |number: u32| {
+            sleep(number * millis(400)).await;
+            let guard = connect().await.lock(&format!("service{number}")).await.unwrap();
+            guard.lost().await
+        };
+        (0..count).map(|number| self.spawn(at, hold(number))).collect()
     }
 
     /// Moves a machine away, lets a firewall drop its calls, and starves it.
@@ -312,6 +325,54 @@ fn starved_observer_keeps_a_lock_that_is_granted_during_a_stall() {
     });
 }
 
+/// The first locks are granted before any member knows of the stalls, so their leases have to outlast a view change.
+#[test]
+fn join_and_stop_of_a_starved_member_stop_no_healthy_holder() {
+    on_fleet(Setup { latency: millis(200), ..Setup::of(5) }, |fleet| {
+        let joiner = fleet.add_machine(false);
+        fleet.start(joiner);
+        fleet.wait(millis(1500));
+
+        fleet.starve(0);
+        fleet.terminate(0);
+        let holders = fleet.hold_in_turn(1, 8);
+        fleet.wait(secs(12));
+        assert!(holders.iter().all(Program::is_running) && fleet.has_member(joiner));
+    });
+}
+
+/// The lease needs the starved member, and the view change waits for two of its stalls.
+#[test]
+fn stop_of_a_starved_partner_stops_no_healthy_holder() {
+    on_fleet(Setup { latency: millis(200), ..Setup::of(3) }, |fleet| {
+        fleet.kill(2);
+        fleet.wait(secs(2));
+        fleet.starve(1);
+        fleet.wait(millis(3900));
+
+        fleet.terminate(1);
+        let holders = fleet.hold_in_turn(0, 8);
+        fleet.wait(secs(14));
+        assert!(holders.iter().all(Program::is_running) && !fleet.has_member(1));
+    });
+}
+
+#[test]
+fn starved_member_without_a_disk_observes_while_three_others_remain() {
+    on_fleet(Setup { storage: Storage::Memory, ..Setup::of(4) }, |fleet| {
+        let holder = fleet.hold(2, "service");
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        assert!(!fleet.has_member(2) && holder.is_running());
+        assert!(fleet.time_job(0) < secs(1));
+
+        // Two members without disks have no witness.
+        fleet.stop(&[3]);
+        fleet.wait(secs(15));
+        assert!(fleet.has_member(2));
+    });
+}
+
 #[test]
 fn single_pauses_cost_no_place() {
     on_fleet(Setup::of(3), |fleet| {
@@ -330,9 +391,9 @@ fn single_pauses_cost_no_place() {
 fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
     let no_majority = [(Setup::of(3), &[1, 2][..]), (Setup::of(2), &[1][..])];
     let cannot_observe = (Setup { has_key: false, ..Setup::of(4) }, &[2][..]);
-    let no_disks = (Setup { storage: Storage::Memory, ..Setup::of(4) }, &[2][..]);
+    let no_witness = (Setup { storage: Storage::Memory, ..Setup::of(3) }, &[2][..]);
 
-    for (setup, starved) in no_majority.into_iter().chain([cannot_observe, no_disks]) {
+    for (setup, starved) in no_majority.into_iter().chain([cannot_observe, no_witness]) {
         on_fleet(setup, |fleet| {
             let view = fleet.judge.newest_view();
             for at in starved {

@@ -77,12 +77,16 @@ fn only_long_stalls_in_a_row_make_a_node_unfit() {
 }
 
 #[test]
-fn stalls_need_a_disk() {
+fn node_without_a_disk_judges_its_stalls() {
     let mut fitness = Fitness::default();
     for end in [2, 4, 6] {
         fitness.on_stalled(STALL, at(end));
     }
-    assert_eq!(fitness.causes(at(6)).next(), None);
+    assert_eq!(fitness.causes(at(6)).next(), Some(Cause::Stalls));
+
+    fitness.rest(Cause::Stalls, at(6));
+    assert_eq!([15, 16].map(|second| fitness.end_test(at(second))), [None, Some(Event::Recovered)]);
+    assert!(!fitness.has_disk());
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::{
     storage::{can_witness, storage_of},
 };
 use crate::{
+    disk::SLOW,
     fitness::{Cause, Handicap},
     id::{Name, NodeId},
     time::Time,
@@ -94,19 +95,37 @@ impl Rest {
 
         // Suppose A stops, and C, the witness, stalls through the ballot that would admit it (W4). B would be left alone,
         // and its failure would stop the group for as long as C rests.
-        let fewest = if own.cause == Cause::Stalls { 2 } else { 1 };
-        staying.len() >= fewest && 2 * no_better < known.len().max(1)
+        let are_enough = own.cause != Cause::Stalls || bear_failure(staying.iter());
+        !staying.is_empty() && are_enough && 2 * no_better < known.len().max(1)
     }
 
-    /// Whether the view can do without this member: most of its members stay, and report no handicap. Two members
-    /// also need a witness, or the failure of the first one would stop the group.
+    /// Whether the lease needs a member that stalls, or the group will remove one. That view change waits for its promise,
+    /// and no lease is renewed meanwhile. A member that stalls and stays is no risk beside a steady majority.
+    pub(super) fn is_lease_at_risk(&self, plan: &Plan, now: Time) -> bool {
+        let stalls = |voter: &&Voter| {
+            let handicap = self.reported(voter.name.id(), now);
+            handicap.is_some_and(|it| it.cause == Cause::Stalls && it.delay >= SLOW)
+        };
+        let will_go =
+            |it: &Voter| it.is_automatic() && self.can_spare(&it.name, plan, &plan.voters, now);
+
+        let mut stalling = plan.voters.iter().filter(stalls);
+        2 * stalling.clone().count() >= plan.voters.len() || stalling.any(will_go)
+    }
+
+    /// Whether the view can do without this member: most of its members stay, report no handicap, and bear a failure.
     pub(super) fn can_spare(&self, me: &Name, plan: &Plan, staying: &[Voter], now: Time) -> bool {
         let is_fit = |it: &&Voter| it.name != *me && self.reported(it.name.id(), now).is_none();
         let fit: Vec<&Voter> = staying.iter().filter(is_fit).collect();
 
-        let bears_failure = fit.len() >= SIZE_MIN || fit.iter().all(|it| can_witness(it.instance));
-        2 * fit.len() > plan.voters.len() && bears_failure
+        2 * fit.len() > plan.voters.len() && bear_failure(fit.into_iter())
     }
+}
+
+/// Whether these members continue after the failure of any one of them. Two need a witness for that.
+fn bear_failure<'a>(mut members: impl ExactSizeIterator<Item = &'a Voter>) -> bool {
+    let count = members.len();
+    count >= SIZE_MIN || (count == 2 && members.all(|it| can_witness(it.instance)))
 }
 
 impl From<Handicap> for Message {

@@ -14,9 +14,7 @@ impl Roles {
         match cause {
             Cause::SlowDisk => true,
             Cause::CannotSave | Cause::FullDisk => self.me.is_automatic(),
-            Cause::Stalls => {
-                self.me.is_automatic() && self.plan().is_some_and(|plan| plan.survives_restart())
-            }
+            Cause::Stalls => self.me.is_automatic() && self.plan().is_some(),
         }
     }
 
@@ -71,6 +69,11 @@ impl Roles {
 
     pub(crate) fn reported_cause(&self, member: NodeId, now: Time) -> Option<Cause> {
         self.rest.reported(member, now).map(|handicap| handicap.cause)
+    }
+
+    /// Returns whether the lease of this member may soon wait for the stalls of another one (L17).
+    pub(crate) fn is_lease_at_risk(&self, now: Time) -> bool {
+        self.plan().is_some_and(|plan| self.rest.is_lease_at_risk(plan, now))
     }
 
     /// Lets a member that stalls or has a full disk send its clients to other members, or serve them again.

@@ -9,6 +9,7 @@ use crate::{
     holds::Holds,
     multicast::{self, Multicast},
     protocol::Input,
+    roles::declared_storage,
     scheduler,
     stack::{Cx, Event},
     tokenring,
@@ -134,6 +135,13 @@ impl Group {
     /// Freezes the lock, the total order and the holds, and reports their state (V2). A disabled protocol
     /// reports an empty state.
     fn on_wedged(&mut self, cx: &mut Cx<'_>) {
+        // A reading is otherwise returned only with the next heartbeat, so a lease can be two heartbeats old when the view
+        // change begins. The rest of it would not outlast the wait for a member that stalls. These stamps are safe, because
+        // they precede the promise like those of any heartbeat (H6). The classic programs and the lecture do without them.
+        if declared_storage(self.change.machine.config().life).is_some() {
+            self.drive_lock(Input::Command(tokenring::Command::Beat), cx);
+        }
+
         self.drive_lock(Input::Command(tokenring::Command::Wedge), cx);
         self.drive_order(Input::Command(multicast::Command::Wedge), cx);
         self.with_holds(cx, |holds, _| holds.wedge());

@@ -104,7 +104,7 @@ impl Group {
             let underway = self.change.machine.underway();
             self.drive_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
         }
-        if self.order.is_some() || self.fitness.has_disk() {
+        if self.order.is_some() || self.judges_fitness() {
             self.report_pace(cx);
         }
 
