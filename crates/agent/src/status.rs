@@ -207,7 +207,10 @@ impl StatusSource {
                     .stops(if status.observer { &status.through } else { &status.node })
                     .text
             }
-            Reason::Refused if let Some(link) = self.group.refusing_members().next() => {
+            // A refusal also explains why a new address of `--join` has not answered.
+            Reason::Refused | Reason::Searching
+                if let Some(link) = self.group.refusing_members().next() =>
+            {
                 format!(
                     "alone in a group, because it cannot join {}: {}",
                     link.address, link.reason

@@ -111,6 +111,7 @@ fn stray_stops_its_command_and_remembers_the_other_group() {
     let mut group = Group::new(2);
     (0..2).for_each(|index| run_alone(&mut group, index, ""));
     start_with_join(&mut group, 1, &[0]);
+    group[1].wait_view_size(1);
     for line in ["status", "locks --timeout 2s", "lock nightly --try -- true"] {
         let ended = group.run(1, line);
         assert_contains(
