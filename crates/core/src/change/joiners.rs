@@ -7,6 +7,7 @@ use crate::{
     view::{MEMBERS_MAX, View, positions::each},
 };
 use alloc::{collections::BTreeMap, vec, vec::Vec};
+use core::{mem::replace, time::Duration};
 
 /// A node that asks to join.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -36,11 +37,23 @@ pub(super) struct Joiners {
     pub(super) asking: BTreeMap<NodeId, Joiner>,
     /// For each position, the joiners that the member can hear.
     pub(super) heard_by: Vec<Vec<InstanceId>>,
+    /// The time of the last heartbeat of this member.
+    last_beat: Time,
 }
 
 impl Joiners {
     pub(super) fn new(view: &View, me: usize) -> Self {
-        Self { me, asking: BTreeMap::new(), heard_by: vec![Vec::new(); view.len()] }
+        let heard_by = vec![Vec::new(); view.len()];
+        Self { me, asking: BTreeMap::new(), heard_by, last_beat: Time::ZERO }
+    }
+
+    /// Forgets the joiners that have asked neither within this time, nor since the previous heartbeat.
+    ///
+    /// Suppose A stalls for longer than that time, and its heartbeat comes before the requests that have waited. If it forgot
+    /// the joiner, the ballot for that join would admit nobody. One view would follow the other, and renewals wait for each.
+    pub(super) fn on_beat_due(&mut self, stale: Duration, now: Time) {
+        let previous = replace(&mut self.last_beat, now);
+        self.asking.retain(|_, joiner| now.since(joiner.last) < stale || joiner.last >= previous);
     }
 
     /// Notes a request, and returns whether there is room for it. All members keep the joiners with the lowest ids, so

@@ -237,9 +237,7 @@ impl MemberState {
     pub(super) fn on_beat_due(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         self.notified.clear();
         self.connectivity.begin_interval();
-
-        let stale = node.config.repeat * JOIN_REPEATS;
-        self.joiners.asking.retain(|_, joiner| cx.now().since(joiner.last) < stale);
+        self.joiners.on_beat_due(node.config.repeat * JOIN_REPEATS, cx.now());
 
         // A wedged member no longer observes the others, so it keeps its last result.
         if !self.is_wedged() {
