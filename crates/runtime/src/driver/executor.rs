@@ -304,7 +304,8 @@ impl Executor {
     pub(super) fn set_time(&mut self, now: Time) {
         self.now = now;
 
-        if self.data_dir.can_test_speed()
+        let is_automatic = roles::storage_of(self.stack().instance()).is_some();
+        if (is_automatic || self.data_dir.can_test_speed())
             && let Some(took) = self.stalls.on_awake(now, || self.timers.next())
         {
             self.command(Command::Stalled(took));
