@@ -2,12 +2,12 @@
 
 use super::{OBSERVER, before_start, observed, on_fleet};
 use crate::{
-    fleet::{Fleet, Setup, Storage, calls},
+    fleet::{Fleet, Setup, Storage, calls, connect},
     millis, secs, trace,
 };
 use roundelay_client::api::v1;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::sync::oneshot;
 
 const SLOW: Duration = secs(6);
 
@@ -177,19 +177,20 @@ fn removal_of_a_slow_member_stops_only_the_new_commands_of_its_observer() {
 
 /// The time to live counts from the request, and the disk uses up most of it.
 #[test]
-fn command_does_not_start_on_the_last_of_its_hold() {
-    on_fleet(Setup::of(2), |fleet| {
-        let _renewed = fleet.hold(0, "service");
+fn command_outlasts_an_outage_just_after_a_slow_take() {
+    on_fleet(Setup { latency: millis(60), ..Setup::of(2) }, |fleet| {
         fleet.wait(secs(1));
         fleet.slow_down_disk(1, millis(9500));
 
-        for _ in 0..4 {
-            let keeps_lock = fleet.call(0, async |client| {
-                let guard = client.lock("slow").ttl(secs(10)).await.unwrap();
-                let is_kept = timeout(secs(2), guard.lost()).await.is_err();
-                is_kept && guard.release().await.is_ok()
-            });
-            assert!(keeps_lock);
-        }
+        let (granted, grant) = oneshot::channel();
+        let holder = fleet.spawn(0, async {
+            let guard = connect().await.lock("service").ttl(secs(10)).await.unwrap();
+            granted.send(()).unwrap();
+            guard.lost().await
+        });
+        assert!(fleet.run_until(secs(11), |_| !grant.is_empty()));
+
+        fleet.stall(0, secs(6));
+        assert!(holder.is_running());
     });
 }
