@@ -14,7 +14,9 @@ fn start_command(group: &Group) -> Process {
     group.dir.write("inherited.py", include_str!("inherited.py"));
     group.ok(0, "set config proper");
 
-    let mut holder = group.spawn(0, "lock a --ttl 10m --output json -- python3 inherited.py");
+    // Without its mark, the agent cannot stop the command when its keeper is gone.
+    let command = "env -u _ROUNDELAY_COMMANDS python3 inherited.py";
+    let mut holder = group.spawn(0, &format!("lock a --ttl 10m --output json -- {command}"));
     assert_eq!(holder.line(), "started");
     holder
 }

@@ -97,7 +97,11 @@ fn command_ends_before_next_holder_if_agent_stays_away() {
 fn command_keeps_resumed_lock_without_front_and_keeper() {
     let mut group = Group::joined(1, "");
     group.observe(1);
-    let (mut holder, command) = start_held(&group, 1, "backup", "--ttl 10m --output json");
+
+    // Without its mark, the agent cannot stop the command.
+    let script = "env -u _ROUNDELAY_COMMANDS sh -c echo $$; read line";
+    let mut holder = group.spawn(1, &format!("lock backup --ttl 10m --output json -- {script}"));
+    let command = holder.line();
     group[1].stop();
     group.observe(1);
     holder.wait_stderr(RESUMED);

@@ -45,7 +45,7 @@ fn holder_that_no_longer_renews_is_shown() {
 #[test]
 fn command_keeps_its_lock_after_sigkill_to_all_other_processes() {
     let mut group = Group::joined(3, "");
-    // Without its environment, the agent cannot find the command.
+    // Without its mark, the agent cannot find the command.
     let mut holder =
         group.spawn(2, "lock backup -- env -u _ROUNDELAY_COMMANDS sh -c echo $$; read line");
     let command = holder.line();
