@@ -193,7 +193,6 @@ fn change_of_the_key_interrupts_no_connection() {
         let keys = Keys::new();
 
         before_start(observed(), |fleet| {
-            fleet.bar_calls(OBSERVER);
             keys.start(fleet);
 
             let key_file = keys.install("client", STEPS[0]);
