@@ -25,7 +25,7 @@ Json = dict[str, Any]
 Definition = tuple[str, ...]
 
 #: The version of rustdoc's JSON that this script understands.
-FORMAT = 57
+FORMAT = 61
 #: The libraries whose types the tests can name.
 LIBRARIES = {"std", "bytes", "futures_core", "tokio"}
 #: Items of those libraries whose public path is not `library::first_module::Name`.
@@ -156,6 +156,8 @@ class Scope:
     def type(self, node: Json) -> str:
         ((kind, inner),) = node.items()
         match kind:
+            case "primitive" if inner == "never":
+                return "!"
             case "primitive" | "generic":
                 return self.name(inner)
             case "resolved_path":

@@ -1,4 +1,4 @@
-//! The public API of release 4a90af61. `make released-api` writes this file: do not edit it.
+//! The public API of release ed2e1caf. `make released-api` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -31,6 +31,7 @@ fn roundelay_client__Client() where roundelay_client::Client: Clone + Send + Syn
 async fn roundelay_client__Client__connect() -> Result<roundelay_client::Client, roundelay_client::Error> { is_send(roundelay_client::Client::connect()).await }
 async fn roundelay_client__Client__connect_to(a0: &str) -> Result<roundelay_client::Client, roundelay_client::Error> { is_send(roundelay_client::Client::connect_to(a0)).await }
 fn roundelay_client__Client__with_timeout(a0: &roundelay_client::Client, a1: std::time::Duration) -> roundelay_client::Client { roundelay_client::Client::with_timeout(a0, a1) }
+fn roundelay_client__Client__local(a0: &roundelay_client::Client) -> roundelay_client::Client { roundelay_client::Client::local(a0) }
 fn roundelay_client__Client__lock(a0: &roundelay_client::Client, a1: &str) -> roundelay_client::LockBuilder { roundelay_client::Client::lock(a0, a1) }
 fn roundelay_client__Client__acquire(a0: &roundelay_client::Client, a1: &str, a2: std::time::Duration) -> roundelay_client::AcquireBuilder { roundelay_client::Client::acquire(a0, a1, a2) }
 async fn roundelay_client__Client__renew(a0: &roundelay_client::Client, a1: &str, a2: &str) -> Result<roundelay_client::Hold, roundelay_client::Error> { is_send(roundelay_client::Client::renew(a0, a1, a2)).await }
@@ -43,6 +44,7 @@ async fn roundelay_client__Client__history(a0: &roundelay_client::Client, a1: &s
 async fn roundelay_client__Client__pause(a0: &roundelay_client::Client, a1: &str) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Client::pause(a0, a1)).await }
 async fn roundelay_client__Client__resume(a0: &roundelay_client::Client, a1: &str) -> Result<(), roundelay_client::Error> { is_send(roundelay_client::Client::resume(a0, a1)).await }
 fn roundelay_client__Client__publish(a0: &roundelay_client::Client, a1: &str, a2: impl Into<bytes::Bytes>) -> roundelay_client::PublishBuilder { roundelay_client::Client::publish(a0, a1, a2) }
+fn roundelay_client__Client__publish_all(a0: &roundelay_client::Client, a1: &str, a2: impl IntoIterator<Item = impl Into<bytes::Bytes>>) -> roundelay_client::PublishAllBuilder { roundelay_client::Client::publish_all(a0, a1, a2) }
 fn roundelay_client__Client__set(a0: &roundelay_client::Client, a1: &str, a2: impl Into<bytes::Bytes>) -> roundelay_client::PublishBuilder { roundelay_client::Client::set(a0, a1, a2) }
 fn roundelay_client__Client__remove(a0: &roundelay_client::Client, a1: &str) -> roundelay_client::PublishBuilder { roundelay_client::Client::remove(a0, a1) }
 fn roundelay_client__Client__send(a0: &roundelay_client::Client, a1: impl Into<bytes::Bytes>) -> roundelay_client::SendBuilder { roundelay_client::Client::send(a0, a1) }
@@ -70,6 +72,7 @@ fn roundelay_client__Error() where roundelay_client::Error: Clone + Eq + Partial
     type It = roundelay_client::Error;
 }
 fn roundelay_client__Error__kind(a0: &roundelay_client::Error) -> roundelay_client::ErrorKind { roundelay_client::Error::kind(a0) }
+fn roundelay_client__Error__version(a0: &roundelay_client::Error) -> Option<roundelay_client::Version> { roundelay_client::Error::version(a0) }
 
 fn roundelay_client__ErrorKind() where roundelay_client::ErrorKind: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay_client::ErrorKind;
@@ -80,6 +83,7 @@ fn roundelay_client__ErrorKind() where roundelay_client::ErrorKind: Clone + Copy
     let _: It = It::Lost;
     let _: It = It::UnknownOutcome;
     let _: It = It::Other;
+    let _: It = It::Conflict;
 }
 
 fn roundelay_client__Event() where roundelay_client::Event<u8>: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
@@ -142,6 +146,7 @@ fn roundelay_client__JobBuilder() where roundelay_client::JobBuilder: Send + Syn
 fn roundelay_client__JobBuilder__name(a0: roundelay_client::JobBuilder, a1: &str) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::name(a0, a1) }
 fn roundelay_client__JobBuilder__timezone(a0: roundelay_client::JobBuilder, a1: &str) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::timezone(a0, a1) }
 fn roundelay_client__JobBuilder__attempts(a0: roundelay_client::JobBuilder, a1: u32) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::attempts(a0, a1) }
+fn roundelay_client__JobBuilder__retry_delay(a0: roundelay_client::JobBuilder, a1: std::time::Duration) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::retry_delay(a0, a1) }
 fn roundelay_client__JobBuilder__max_delay(a0: roundelay_client::JobBuilder, a1: std::time::Duration) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::max_delay(a0, a1) }
 fn roundelay_client__JobBuilder__ttl(a0: roundelay_client::JobBuilder, a1: std::time::Duration) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::ttl(a0, a1) }
 fn roundelay_client__JobBuilder__grace(a0: roundelay_client::JobBuilder, a1: std::time::Duration) -> roundelay_client::JobBuilder { roundelay_client::JobBuilder::grace(a0, a1) }
@@ -181,15 +186,23 @@ fn roundelay_client__Message() where roundelay_client::Message: Clone + Eq + Par
     let _ = |it: &mut It, new: String| if let roundelay_client::Message { origin: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: std::time::SystemTime| if let roundelay_client::Message { time: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Message { retained: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay_client::Version>| if let roundelay_client::Message { version: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Message { removed: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Message { may_be_old: old, .. } = it { *old = new };
 }
+
+fn roundelay_client__PublishAllBuilder() where roundelay_client::PublishAllBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<(), roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::PublishAllBuilder as std::future::IntoFuture>::Output> + Send)>>> {
+    type It = roundelay_client::PublishAllBuilder;
+}
+fn roundelay_client__PublishAllBuilder__id(a0: roundelay_client::PublishAllBuilder, a1: &str) -> roundelay_client::PublishAllBuilder { roundelay_client::PublishAllBuilder::id(a0, a1) }
 
 fn roundelay_client__PublishBuilder() where roundelay_client::PublishBuilder: Send + Sync + Unpin + std::fmt::Debug + std::future::IntoFuture<Output = Result<roundelay_client::Published, roundelay_client::Error>, IntoFuture = std::pin::Pin<Box<(dyn Future<Output = <roundelay_client::PublishBuilder as std::future::IntoFuture>::Output> + Send)>>> {
     type It = roundelay_client::PublishBuilder;
 }
 fn roundelay_client__PublishBuilder__id(a0: roundelay_client::PublishBuilder, a1: &str) -> roundelay_client::PublishBuilder { roundelay_client::PublishBuilder::id(a0, a1) }
 fn roundelay_client__PublishBuilder__wait(a0: roundelay_client::PublishBuilder, a1: roundelay_client::Audience) -> roundelay_client::PublishBuilder { roundelay_client::PublishBuilder::wait(a0, a1) }
+fn roundelay_client__PublishBuilder__if_version(a0: roundelay_client::PublishBuilder, a1: roundelay_client::Version) -> roundelay_client::PublishBuilder { roundelay_client::PublishBuilder::if_version(a0, a1) }
+fn roundelay_client__PublishBuilder__if_absent(a0: roundelay_client::PublishBuilder) -> roundelay_client::PublishBuilder { roundelay_client::PublishBuilder::if_absent(a0) }
 
 fn roundelay_client__Published() where roundelay_client::Published: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
     type It = roundelay_client::Published;
@@ -197,6 +210,7 @@ fn roundelay_client__Published() where roundelay_client::Published: Clone + Eq +
     let _ = |it: &mut It, new: bool| if let roundelay_client::Published { repeated: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Published { keeps_value: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<u64>| if let roundelay_client::Published { reached: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay_client::Version>| if let roundelay_client::Published { version: old, .. } = it { *old = new };
 }
 
 fn roundelay_client__Role() where roundelay_client::Role: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -218,6 +232,7 @@ fn roundelay_client__Run() where roundelay_client::Run: Clone + Eq + PartialEq +
     let _ = |it: &mut It, new: Option<std::time::SystemTime>| if let roundelay_client::Run { next_due: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Run { out_of_turn: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Run { broken: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<String>| if let roundelay_client::Run { output: old, .. } = it { *old = new };
 }
 
 fn roundelay_client__Schedule() where roundelay_client::Schedule: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug {
@@ -269,5 +284,10 @@ fn roundelay_client__Value() where roundelay_client::Value: Clone + Eq + Partial
     let _ = |it: &mut It, new: bytes::Bytes| if let roundelay_client::Value { payload: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: String| if let roundelay_client::Value { origin: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: std::time::SystemTime| if let roundelay_client::Value { time: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: roundelay_client::Version| if let roundelay_client::Value { version: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay_client::Value { may_be_old: old, .. } = it { *old = new };
+}
+
+fn roundelay_client__Version() where roundelay_client::Version: Clone + Copy + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::fmt::Display + std::hash::Hash + std::str::FromStr<Err = roundelay_client::Error> {
+    type It = roundelay_client::Version;
 }

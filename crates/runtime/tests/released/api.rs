@@ -1,4 +1,4 @@
-//! The public API of release 4a90af61. `make released-api` writes this file: do not edit it.
+//! The public API of release ed2e1caf. `make released-api` writes this file: do not edit it.
 
 #![allow(warnings, clippy::all, clippy::pedantic, reason = "generated code")]
 
@@ -175,6 +175,7 @@ async fn roundelay__Guard__begin_job(a0: &roundelay::Guard, a1: roundelay::jobs:
 async fn roundelay__Guard__begin_request(a0: &roundelay::Guard, a1: roundelay::jobs::Request) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_request(a0, a1)).await }
 async fn roundelay__Guard__begin_request_after(a0: &roundelay::Guard, a1: roundelay::jobs::Request, a2: std::time::Duration) -> Result<roundelay::jobs::Turn, roundelay::jobs::JobError> { is_send(roundelay::Guard::begin_request_after(a0, a1, a2)).await }
 async fn roundelay__Guard__finish_job(a0: &roundelay::Guard, a1: roundelay::jobs::Running, a2: u32) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::finish_job(a0, a1, a2)).await }
+async fn roundelay__Guard__finish_job_with(a0: &roundelay::Guard, a1: roundelay::jobs::Running, a2: u32, a3: roundelay::jobs::Failure) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::finish_job_with(a0, a1, a2, a3)).await }
 async fn roundelay__Guard__forget_job(a0: &roundelay::Guard) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_job(a0)).await }
 async fn roundelay__Guard__forget_named_job(a0: &roundelay::Guard, a1: roundelay::LockName) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Guard::forget_named_job(a0, a1)).await }
 fn roundelay__Guard__fence(a0: &roundelay::Guard) -> u64 { roundelay::Guard::fence(a0) }
@@ -249,7 +250,7 @@ fn roundelay__LinkStatus() where roundelay::LinkStatus: Clone + Eq + PartialEq +
     let _ = |peer: roundelay::NodeId, waiting_bytes: usize, round_trip: Option<std::time::Duration>| -> It { roundelay::LinkStatus { peer, waiting_bytes, round_trip } };
 }
 
-fn roundelay__LockError() where roundelay::LockError: Clone + Eq + From<std::convert::Infallible> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+fn roundelay__LockError() where roundelay::LockError: Clone + Eq + From<!> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = roundelay::LockError;
     let _: It = It::NotStarted;
     let _: It = It::NoLock;
@@ -298,6 +299,14 @@ fn roundelay__MessageId__new(a0: &str, a1: u64) -> roundelay::MessageId { rounde
 const fn roundelay__MessageId__from_raw(a0: u64, a1: u64) -> roundelay::MessageId { roundelay::MessageId::from_raw(a0, a1) }
 const fn roundelay__MessageId__next(a0: roundelay::MessageId) -> roundelay::MessageId { roundelay::MessageId::next(a0) }
 const fn roundelay__MessageId__after(a0: roundelay::MessageId, a1: u64) -> roundelay::MessageId { roundelay::MessageId::after(a0, a1) }
+
+fn roundelay__Mismatch() where roundelay::Mismatch: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::fmt::Display {
+    type It = roundelay::Mismatch;
+}
+const _: &str = roundelay::Mismatch::REMEDY;
+fn roundelay__Mismatch__name<'this>(a0: &'this roundelay::Mismatch) -> &'this roundelay::Name { roundelay::Mismatch::name(a0) }
+fn roundelay__Mismatch__version<'this>(a0: &'this roundelay::Mismatch) -> &'this str { roundelay::Mismatch::version(a0) }
+fn roundelay__Mismatch__protocol(a0: &roundelay::Mismatch) -> u32 { roundelay::Mismatch::protocol(a0) }
 
 fn roundelay__Mode() where roundelay::Mode: Clone + Copy + Default + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::Mode;
@@ -367,10 +376,12 @@ async fn roundelay__Node__pause_job(a0: &roundelay::Node, a1: roundelay::LockNam
 async fn roundelay__Node__report_run(a0: &roundelay::Node, a1: roundelay::LockName, a2: u64, a3: roundelay::jobs::Report) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::report_run(a0, a1, a2, a3)).await }
 async fn roundelay__Node__withdraw_runs(a0: &roundelay::Node, a1: roundelay::jobs::Request, a2: u64) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::withdraw_runs(a0, a1, a2)).await }
 async fn roundelay__Node__finish_job_of(a0: &roundelay::Node, a1: roundelay::LockName, a2: u64, a3: roundelay::jobs::Outcome) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::finish_job_of(a0, a1, a2, a3)).await }
+async fn roundelay__Node__finish_job_of_with(a0: &roundelay::Node, a1: roundelay::LockName, a2: u64, a3: roundelay::jobs::Outcome, a4: roundelay::jobs::Failure) -> Result<(), roundelay::jobs::JobError> { is_send(roundelay::Node::finish_job_of_with(a0, a1, a2, a3, a4)).await }
 fn roundelay__Node__lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<roundelay::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::lock(a0, a1) }
 fn roundelay__Node__try_lock<N>(a0: &roundelay::Node, a1: N) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<roundelay::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::try_lock(a0, a1) }
 fn roundelay__Node__lock_as<N>(a0: &roundelay::Node, a1: N, a2: roundelay::Access) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<roundelay::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::lock_as(a0, a1, a2) }
 fn roundelay__Node__try_lock_as<N>(a0: &roundelay::Node, a1: N, a2: roundelay::Access) -> impl Future<Output = Result<roundelay::Guard, roundelay::LockError>> + Send + use<N> where N: TryInto<roundelay::LockName, Error: Into<roundelay::LockError>> { roundelay::Node::try_lock_as(a0, a1, a2) }
+fn roundelay__Node__mismatches(a0: &roundelay::Node) -> Vec<roundelay::Mismatch> { roundelay::Node::mismatches(a0) }
 fn roundelay__Node__multicast(a0: &roundelay::Node) -> roundelay::Multicast { roundelay::Node::multicast(a0) }
 fn roundelay__Node__deliveries(a0: &roundelay::Node) -> roundelay::Deliveries { roundelay::Node::deliveries(a0) }
 async fn roundelay__Node__history(a0: &roundelay::Node) -> Vec<roundelay::Delivery> { is_send(roundelay::Node::history(a0)).await }
@@ -442,6 +453,8 @@ fn roundelay__NotReady() where roundelay::NotReady: Clone + Eq + PartialEq + Sen
     let _: It = It::NoGroup;
     let _: It = It::Stopped;
 }
+
+const _: u32 = roundelay::PROTOCOL;
 
 fn roundelay__PeerState() where roundelay::PeerState: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::PeerState;
@@ -651,6 +664,7 @@ fn roundelay__calendar__Calendar__zone<'this>(a0: &'this roundelay::calendar::Ca
 fn roundelay__calendar__Calendar__next_after(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<u64> { roundelay::calendar::Calendar::next_after(a0, a1) }
 fn roundelay__calendar__Calendar__latest(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<u64> { roundelay::calendar::Calendar::latest(a0, a1) }
 fn roundelay__calendar__Calendar__warning(a0: &roundelay::calendar::Calendar, a1: u64, a2: bool) -> Option<String> { roundelay::calendar::Calendar::warning(a0, a1, a2) }
+fn roundelay__calendar__Calendar__crontab_warning(a0: &roundelay::calendar::Calendar, a1: u64) -> Option<String> { roundelay::calendar::Calendar::crontab_warning(a0, a1) }
 fn roundelay__calendar__Calendar__request(a0: &roundelay::calendar::Calendar, a1: roundelay::LockName, a2: roundelay::Name, a3: u64, a4: bool) -> Option<roundelay::jobs::Request> { roundelay::calendar::Calendar::request(a0, a1, a2, a3, a4) }
 fn roundelay__calendar__Calendar__agrees_with(a0: &roundelay::calendar::Calendar, a1: &roundelay::calendar::Calendar, a2: u64) -> bool { roundelay::calendar::Calendar::agrees_with(a0, a1, a2) }
 
@@ -669,6 +683,7 @@ fn roundelay__calendar__Zone__name<'this>(a0: &'this roundelay::calendar::Zone) 
 fn roundelay__calendar__Zone__format(a0: &roundelay::calendar::Zone, a1: u64) -> String { roundelay::calendar::Zone::format(a0, a1) }
 fn roundelay__calendar__Zone__rfc3339(a0: &roundelay::calendar::Zone, a1: u64) -> Option<String> { roundelay::calendar::Zone::rfc3339(a0, a1) }
 fn roundelay__calendar__Zone__last_jump(a0: &roundelay::calendar::Zone, a1: u64) -> Option<roundelay::jobs::ClockChange> { roundelay::calendar::Zone::last_jump(a0, a1) }
+fn roundelay__calendar__Zone__agrees_with(a0: &roundelay::calendar::Zone, a1: &roundelay::calendar::Zone, a2: u64) -> bool { roundelay::calendar::Zone::agrees_with(a0, a1, a2) }
 
 fn roundelay__forget_group(a0: &std::path::Path, a1: &roundelay::Name) -> Result<(), roundelay::StorageError> { roundelay::forget_group(a0, a1) }
 
@@ -697,7 +712,7 @@ fn roundelay__holds__Hold__decode(a0: &[u8]) -> Option<roundelay::holds::Hold> {
 fn roundelay__holds__Hold__new(a0: roundelay::holds::HoldId, a1: roundelay::LockName, a2: u64, a3: roundelay::Access, a4: u16, a5: roundelay::holds::Terms) -> roundelay::holds::Hold { roundelay::holds::Hold::new(a0, a1, a2, a3, a4, a5) }
 fn roundelay__holds__Hold__holder_fence(a0: &roundelay::holds::Hold) -> u64 { roundelay::holds::Hold::holder_fence(a0) }
 
-fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq + From<std::convert::Infallible> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
+fn roundelay__holds__HoldError() where roundelay::holds::HoldError: Clone + Eq + From<!> + PartialEq + Send + Sync + Unpin + std::error::Error + std::fmt::Debug + std::fmt::Display {
     type It = roundelay::holds::HoldError;
     let _: It = It::Stopped;
     let _: It = It::Outside;
@@ -787,7 +802,9 @@ fn roundelay__jobs__Attempt() where roundelay::jobs::Attempt: Clone + Eq + Parti
     let _ = |it: &mut It, new: bool| if let roundelay::jobs::Attempt { is_broken: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<roundelay::holds::Note>| if let roundelay::jobs::Attempt { leftover: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: u64| if let roundelay::jobs::Attempt { waited_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay::jobs::Failure>| if let roundelay::jobs::Attempt { failure: old, .. } = it { *old = new };
 }
+fn roundelay__jobs__Attempt__output<'this>(a0: &'this roundelay::jobs::Attempt) -> Option<&'this roundelay::jobs::Output> { roundelay::jobs::Attempt::output(a0) }
 fn roundelay__jobs__Attempt__new(a0: roundelay::jobs::Run) -> roundelay::jobs::Attempt { roundelay::jobs::Attempt::new(a0) }
 fn roundelay__jobs__Attempt__has_succeeded(a0: &roundelay::jobs::Attempt) -> bool { roundelay::jobs::Attempt::has_succeeded(a0) }
 fn roundelay__jobs__Attempt__is_withdrawn(a0: &roundelay::jobs::Attempt) -> bool { roundelay::jobs::Attempt::is_withdrawn(a0) }
@@ -831,6 +848,14 @@ fn roundelay__jobs__Definition() where roundelay::jobs::Definition: Clone + Eq +
 fn roundelay__jobs__Definition__new(a0: roundelay::LockName, a1: Option<roundelay::jobs::Schedule>, a2: u64, a3: u64) -> roundelay::jobs::Definition { roundelay::jobs::Definition::new(a0, a1, a2, a3) }
 fn roundelay__jobs__Definition__describes(a0: &roundelay::jobs::Definition, a1: &roundelay::jobs::Attempt) -> bool { roundelay::jobs::Definition::describes(a0, a1) }
 
+fn roundelay__jobs__Failure() where roundelay::jobs::Failure: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = roundelay::jobs::Failure;
+    let _ = |it: &mut It, new: u64| if let roundelay::jobs::Failure { ended_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: bool| if let roundelay::jobs::Failure { is_stopped: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<roundelay::jobs::Output>| if let roundelay::jobs::Failure { output: old, .. } = it { *old = new };
+}
+fn roundelay__jobs__Failure__new(a0: u64) -> roundelay::jobs::Failure { roundelay::jobs::Failure::new(a0) }
+
 fn roundelay__jobs__Gap() where roundelay::jobs::Gap: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::jobs::Gap;
     let _ = |it: &mut It, new: u64| if let roundelay::jobs::Gap { serial: old, .. } = it { *old = new };
@@ -856,8 +881,10 @@ fn roundelay__jobs__Job() where roundelay::jobs::Job: Clone + Eq + From<roundela
     let _ = |it: &mut It, new: Vec<roundelay::jobs::Definition>| if let roundelay::jobs::Job { definitions: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Vec<roundelay::jobs::Gap>| if let roundelay::jobs::Job { gaps: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: u64| if let roundelay::jobs::Job { called_ms: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Vec<roundelay::jobs::Offer>| if let roundelay::jobs::Job { offers: old, .. } = it { *old = new };
 }
 fn roundelay__jobs__Job__definition(a0: &roundelay::jobs::Job) -> Option<roundelay::jobs::Definition> { roundelay::jobs::Job::definition(a0) }
+fn roundelay__jobs__Job__zone(a0: &roundelay::jobs::Job) -> Option<roundelay::holds::Note> { roundelay::jobs::Job::zone(a0) }
 fn roundelay__jobs__Job__needs(a0: &roundelay::jobs::Job, a1: &roundelay::jobs::Notice) -> bool { roundelay::jobs::Job::needs(a0, a1) }
 fn roundelay__jobs__Job__skip_for(a0: &roundelay::jobs::Job, a1: &roundelay::jobs::Request) -> Option<roundelay::jobs::Skip> { roundelay::jobs::Job::skip_for(a0, a1) }
 fn roundelay__jobs__Job__skip_without_lock(a0: &roundelay::jobs::Job, a1: &roundelay::jobs::Request) -> Option<roundelay::jobs::Skip> { roundelay::jobs::Job::skip_without_lock(a0, a1) }
@@ -872,6 +899,9 @@ fn roundelay__jobs__Job__lock<'this>(a0: &'this roundelay::jobs::Job) -> &'this 
 fn roundelay__jobs__Job__allows(a0: &roundelay::jobs::Job, a1: &roundelay::LockName) -> bool { roundelay::jobs::Job::allows(a0, a1) }
 fn roundelay__jobs__Job__to_record(a0: &roundelay::jobs::Job) -> roundelay::jobs::Record { roundelay::jobs::Job::to_record(a0) }
 fn roundelay__jobs__Job__merge(a0: &mut roundelay::jobs::Job, a1: roundelay::jobs::Job) { roundelay::jobs::Job::merge(a0, a1) }
+fn roundelay__jobs__Job__active_offers<'this>(a0: &'this roundelay::jobs::Job) -> impl Iterator<Item = &'this roundelay::jobs::Offer> { roundelay::jobs::Job::active_offers(a0) }
+fn roundelay__jobs__Job__retired_ms(a0: &roundelay::jobs::Job) -> Option<u64> { roundelay::jobs::Job::retired_ms(a0) }
+fn roundelay__jobs__Job__offer_changes(a0: &roundelay::jobs::Job, a1: &roundelay::jobs::Offer, a2: bool, a3: impl Fn(&roundelay::Name) -> bool, a4: u64) -> Vec<roundelay::jobs::Offer> { roundelay::jobs::Job::offer_changes(a0, a1, a2, a3, a4) }
 fn roundelay__jobs__Job__made_up_ms(a0: &roundelay::jobs::Job, a1: u64) -> Option<u64> { roundelay::jobs::Job::made_up_ms(a0, a1) }
 fn roundelay__jobs__Job__settled_ms(a0: &roundelay::jobs::Job, a1: u64) -> Option<u64> { roundelay::jobs::Job::settled_ms(a0, a1) }
 fn roundelay__jobs__Job__settled_by(a0: &roundelay::jobs::Job, a1: u64, a2: u64) -> Option<roundelay::jobs::Cause> { roundelay::jobs::Job::settled_by(a0, a1, a2) }
@@ -897,10 +927,27 @@ fn roundelay__jobs__Notice() where roundelay::jobs::Notice: Clone + Eq + Partial
 }
 fn roundelay__jobs__Notice__new(a0: roundelay::jobs::Request, a1: roundelay::LockName, a2: u64) -> roundelay::jobs::Notice { roundelay::jobs::Notice::new(a0, a1, a2) }
 
+const _: usize = roundelay::jobs::OUTPUT_BYTES_MAX;
+
+fn roundelay__jobs__Offer() where roundelay::jobs::Offer: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = roundelay::jobs::Offer;
+    let _ = |it: &mut It, new: u64| if let roundelay::jobs::Offer { serial: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: roundelay::Name| if let roundelay::jobs::Offer { machine: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: roundelay::holds::Note| if let roundelay::jobs::Offer { crontab: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: Option<u64>| if let roundelay::jobs::Offer { withdrawn_ms: old, .. } = it { *old = new };
+}
+fn roundelay__jobs__Offer__new(a0: roundelay::Name, a1: roundelay::holds::Note) -> roundelay::jobs::Offer { roundelay::jobs::Offer::new(a0, a1) }
+
 fn roundelay__jobs__Outcome() where roundelay::jobs::Outcome: Clone + Copy + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::jobs::Outcome;
     let _ = |duration_ms: u64, exit_code: u32| -> It { roundelay::jobs::Outcome { duration_ms, exit_code } };
 }
+
+fn roundelay__jobs__Output() where roundelay::jobs::Output: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
+    type It = roundelay::jobs::Output;
+}
+fn roundelay__jobs__Output__end_of(a0: &str) -> roundelay::jobs::Output { roundelay::jobs::Output::end_of(a0) }
+fn roundelay__jobs__Output__as_str<'this>(a0: &'this roundelay::jobs::Output) -> &'this str { roundelay::jobs::Output::as_str(a0) }
 
 fn roundelay__jobs__Pause() where roundelay::jobs::Pause: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::jobs::Pause;
@@ -922,7 +969,9 @@ fn roundelay__jobs__Report() where roundelay::jobs::Report: Clone + Eq + Partial
     let _ = |a0: roundelay::jobs::Outcome| -> It { It::Ended(a0) };
     let _: It = It::Broken;
     let _ = |a0: roundelay::holds::Note| -> It { It::Leftover(a0) };
+    let _ = |a0: roundelay::jobs::Outcome, a1: Box<roundelay::jobs::Failure>| -> It { It::Failed(a0, a1) };
 }
+fn roundelay__jobs__Report__of_end(a0: roundelay::jobs::Outcome, a1: roundelay::jobs::Failure) -> roundelay::jobs::Report { roundelay::jobs::Report::of_end(a0, a1) }
 
 fn roundelay__jobs__Request() where roundelay::jobs::Request: Clone + Eq + PartialEq + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
     type It = roundelay::jobs::Request;
@@ -932,6 +981,7 @@ fn roundelay__jobs__Request() where roundelay::jobs::Request: Clone + Eq + Parti
     let _ = |it: &mut It, new: Option<std::num::NonZeroU32>| if let roundelay::jobs::Request { attempts: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: Option<u64>| if let roundelay::jobs::Request { max_delay_ms: old, .. } = it { *old = new };
     let _ = |it: &mut It, new: bool| if let roundelay::jobs::Request { repeats: old, .. } = it { *old = new };
+    let _ = |it: &mut It, new: u64| if let roundelay::jobs::Request { retry_delay_ms: old, .. } = it { *old = new };
 }
 fn roundelay__jobs__Request__new(a0: roundelay::LockName, a1: roundelay::jobs::Call, a2: roundelay::jobs::Timing) -> roundelay::jobs::Request { roundelay::jobs::Request::new(a0, a1, a2) }
 fn roundelay__jobs__Request__schedule<'this>(a0: &'this roundelay::jobs::Request) -> Option<&'this roundelay::jobs::Schedule> { roundelay::jobs::Request::schedule(a0) }
@@ -969,6 +1019,8 @@ fn roundelay__jobs__Skip() where roundelay::jobs::Skip: Clone + Eq + PartialEq +
     let _ = |a0: roundelay::jobs::Announcement| -> It { It::New(a0) };
     let _ = |a0: roundelay::jobs::Cause| -> It { It::Settled(a0) };
     let _: It = It::Late;
+    let _ = |a0: roundelay::jobs::Attempt| -> It { It::Tried(a0) };
+    let _ = |a0: u64| -> It { It::Early(a0) };
 }
 
 fn roundelay__jobs__Slot() where roundelay::jobs::Slot: Clone + Eq + Ord + PartialEq + PartialOrd + Send + Sync + Unpin + std::fmt::Debug + std::hash::Hash {
@@ -1092,56 +1144,6 @@ fn roundelay__values__Version() where roundelay::values::Version: Clone + Copy +
 const fn roundelay__values__Version__new(a0: u64, a1: u64) -> roundelay::values::Version { roundelay::values::Version::new(a0, a1) }
 const fn roundelay__values__Version__counter(a0: roundelay::values::Version) -> u64 { roundelay::values::Version::counter(a0) }
 const fn roundelay__values__Version__writer(a0: roundelay::values::Version) -> u64 { roundelay::values::Version::writer(a0) }
+fn roundelay__values__Version__above(a0: roundelay::values::Version, a1: Option<roundelay::values::Version>) -> roundelay::values::Version { roundelay::values::Version::above(a0, a1) }
+const fn roundelay__values__Version__from_number(a0: u128) -> roundelay::values::Version { roundelay::values::Version::from_number(a0) }
 const fn roundelay__values__Version__to_number(a0: roundelay::values::Version) -> u128 { roundelay::values::Version::to_number(a0) }
-
-struct Gone;
-fn is_gone<T>(_: T) -> bool { std::any::type_name::<T>() == std::any::type_name::<Gone>() }
-
-#[test]
-fn listed_breaks_are_breaks() {
-    {
-        trait Fallback { const OldMember: Gone = Gone; }
-        impl Fallback for roundelay::LockError {}
-        assert!(is_gone(roundelay::LockError::OldMember), "roundelay::LockError::OldMember exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const node_without_stamps: Gone = Gone; }
-        impl Fallback for roundelay::Node {}
-        assert!(is_gone(roundelay::Node::node_without_stamps), "roundelay::Node::node_without_stamps exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const switch_holds: Gone = Gone; }
-        impl Fallback for roundelay::Node {}
-        assert!(is_gone(roundelay::Node::switch_holds), "roundelay::Node::switch_holds exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const Detached: Gone = Gone; }
-        impl Fallback for roundelay::holds::HoldError {}
-        assert!(is_gone(roundelay::holds::HoldError::Detached), "roundelay::holds::HoldError::Detached exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const Off: Gone = Gone; }
-        impl Fallback for roundelay::holds::HoldError {}
-        assert!(is_gone(roundelay::holds::HoldError::Off), "roundelay::holds::HoldError::Off exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const OldMember: Gone = Gone; }
-        impl Fallback for roundelay::holds::HoldError {}
-        assert!(is_gone(roundelay::holds::HoldError::OldMember), "roundelay::holds::HoldError::OldMember exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const is_due_after: Gone = Gone; }
-        impl Fallback for roundelay::jobs::Call {}
-        assert!(is_gone(roundelay::jobs::Call::is_due_after), "roundelay::jobs::Call::is_due_after exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const OldMember: Gone = Gone; }
-        impl Fallback for roundelay::jobs::JobError {}
-        assert!(is_gone(roundelay::jobs::JobError::OldMember), "roundelay::jobs::JobError::OldMember exists; remove it from breaks.toml");
-    }
-    {
-        trait Fallback { const OldMember: Gone = Gone; }
-        impl Fallback for roundelay::roles::ResizeError {}
-        assert!(is_gone(roundelay::roles::ResizeError::OldMember), "roundelay::roles::ResizeError::OldMember exists; remove it from breaks.toml");
-    }
-}

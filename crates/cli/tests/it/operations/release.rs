@@ -126,9 +126,9 @@ fn half_upgraded_group_waits_and_names_both_versions() {
         start(&mut group, &[index], FLAGS);
 
         let name = Group::name(index);
-        let line = format!("{name} {NEW} and web1 {OLD}, so they cannot form a group");
-        for side in [0, index] {
-            group[side].wait_stderr(&line);
+        let (old, new) = (format!("web1 {OLD}"), format!("{name} {NEW}"));
+        for (side, own, other) in [(0, &old, &new), (index, &new, &old)] {
+            group[side].wait_stderr(&format!("{own} and {other}, so they cannot form a group"));
             group[side].wait_stderr(STEPS);
         }
 
@@ -138,7 +138,7 @@ fn half_upgraded_group_waits_and_names_both_versions() {
         assert_grants_nothing(&group, index);
 
         group.program = released.clone();
-        group.wait_output(0, "doctor", &format!("{name} {NEW}"));
+        group.wait_output(0, "doctor", &new.replace("runs version ", ""));
         group.ok(0, "lock other -- true");
     }
 

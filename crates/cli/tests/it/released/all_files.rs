@@ -26,8 +26,10 @@ use std::{
 /// The limit makes the segments small, so that some are sealed.
 const FLAGS: &str = "--lease 3s --history-size 8MiB";
 /// This many messages are more than the order itself keeps.
-const MESSAGES: u32 = 15_000;
+const MESSAGES: u32 = 12_000;
 const OPEN_VALUE: &str = "only-in-the-batch";
+/// An offer has the absolute path of its crontab. This one is the same in every directory.
+const CRONTAB: &str = "/proc/self/cwd/crontab";
 
 const READER: &str = "deliveries --as audit --raw";
 /// The first subscriber has all messages on its topic, and the second one lacks the last.
@@ -37,8 +39,6 @@ const BEHIND: &str = "subscribe alerts --as behind";
 /// The description of a sample.
 #[derive(Deserialize, Serialize)]
 struct Sample {
-    /// The path of the crontab, with which `web1` and `web2` offer the job `upload`.
-    crontab: String,
     /// The output of `jobs NAME` for each name, as [`stored_jobs`].
     jobs: BTreeMap<String, String>,
     /// The output of `get config/* --output json`.
@@ -60,7 +60,6 @@ pub(super) fn write(program: &Path, name: &Path, end: End) {
 
     let job = |name: &str| (name.into(), stored_jobs(group.json(2, &format!("jobs {name}"))));
     let sample = Sample {
-        crontab: group.dir.join("crontab").canonicalize().unwrap().display().to_string(),
         jobs: ["upload", "dropped"].map(job).into(),
         values: group.json(0, "get config/*").to_string(),
     };
@@ -99,8 +98,10 @@ fn write_messages(group: &Group) {
 fn write_jobs(group: &Group) {
     let line = |job: &str| format!("# @roundelay --job {job} --timezone UTC\n0 0 29 2 * true\n");
     group.dir.write("crontab", line("upload") + &line("dropped"));
-    let mut crons = [0, 1].map(|member| group.spawn(member, "cron crontab"));
-    crons.iter().for_each(|cron| cron.wait_stderr(": 2 jobs"));
+    let mut crons = [0, 1].map(|member| group.spawn(member, &format!("cron {CRONTAB}")));
+    for cron in &crons {
+        cron.wait_stderr(": 2 jobs");
+    }
     group.wait_output(2, "jobs", "dropped");
 
     group.dir.write("crontab", line("upload"));
@@ -191,16 +192,16 @@ fn assert_opens_whole(sample: &Sample, trio: &mut Trio, pending: &str) {
 
     // The job retires when both stored offers are withdrawn.
     for (member, is_last) in [(0, false), (1, true)] {
-        withdraw_offers(group.ports[member], &sample.crontab);
+        withdraw_offers(group.ports[member]);
         let jobs = json_lines(&group.ok(member, "jobs upload --output json"));
         assert_eq!(jobs[0]["jobs"][0]["retired_ms"].is_u64(), is_last, "{jobs:?}");
     }
 }
 
-/// Reports that the crontab at this path has no more lines.
+/// Reports that the crontab of an agent has no more lines.
 #[tokio::main(flavor = "current_thread")]
-async fn withdraw_offers(port: u16, crontab: &str) {
-    let request = v1::OfferJobsRequest { crontab: crontab.into(), ..<_>::default() };
+async fn withdraw_offers(port: u16) {
+    let request = v1::OfferJobsRequest { crontab: CRONTAB.into(), ..<_>::default() };
     connect(port).await.offer_jobs(request).await.unwrap();
 }
 

@@ -122,7 +122,9 @@ fn gossip(program: &Path) -> Output {
 /// All members are killed, and report lost messages after their restart.
 fn order(program: &Path) -> Output {
     let mut trio = Trio::new(Dir::new(), Kind::Multicast, program, "");
-    trio.start(&[0, 1, 2]);
+    trio.start(&[0]);
+    trio.group[0].wait_for("waiting");
+    trio.start(&[1, 2]);
     trio.group.wait_view();
     trio.send(1, "hello");
     let group = &mut trio.group;

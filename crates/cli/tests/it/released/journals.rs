@@ -36,6 +36,7 @@ pub(super) fn write(program: &Path, name: &Path) {
     trio.stop();
     trio.join(0);
     let group = &mut trio.group;
+    group.ok(0, "lock ready -- true");
     group.ok(0, "lock first --every 1h -- true");
     let snapshot = fs::read(group.dir.join("web1/jobs")).unwrap();
 

@@ -16,7 +16,7 @@ use std::{
 pub(crate) type List = BTreeMap<String, String>;
 
 /// Each setting takes at least one of these values.
-const VALUES: [&str; 6] = ["web1", "7s", "json", "7", "true", "660"];
+const VALUES: [&str; 7] = ["web1", "7s", "json", "7", "true", "660", "7MiB"];
 
 pub(crate) fn write(list: &List) -> String {
     list.iter().map(|(name, value)| format!("{name} = {value}\n")).collect::<Vec<_>>().concat()

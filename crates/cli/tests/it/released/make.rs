@@ -1,11 +1,9 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    absent, all_files, build_dir, fleet, home, hosts, ids, interfaces, journals, local_holds,
-    marks, out_of_turn, progress,
+    all_files, build_dir, home, interfaces, local_holds,
     samples::has_block,
     trio::{Kind, NAMES, NOT_DURABLE, Trio},
-    witness,
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines, quoted};
 use serde::Serialize;
@@ -54,10 +52,10 @@ fn interfaces() {
     pack(&source.join("python"), &["pyproject.toml", "src", "tests"], &dir.join("python"));
 }
 
-/// Lets the released program write a sample of each kind of stored data.
+/// Lets each program of the release write the data directories of a group.
 #[test]
 #[ignore = "it writes into tests/released (make released)"]
-fn samples() {
+fn groups() {
     let Release { program, dir: samples, .. } = Release::create();
     for (name, kind, flags, end) in [
         ("agents-stopped", Kind::Agent, "", End::Stopped),
@@ -81,19 +79,36 @@ fn samples() {
         pack(trio.group.dir.path(), &NAMES, &samples.join(name));
         fs::write(samples.join(format!("{name}.toml")), values.describe(kind, flags, end)).unwrap();
     }
-    all_files::write(&program, &samples.join("all-files-stopped"), End::Stopped);
-    all_files::write(&program, &samples.join("all-files-killed"), End::Killed);
-    progress::write(&program, &samples.join("progress"));
-    fleet::write(&program, &samples.join("fleet"));
-    journals::write(&program, &samples.join("journals"));
-    local_holds::write(&program, &samples.join("local-holds"));
-    ids::write(&program, &samples.join("ids"));
-    hosts::write(&program, &samples.join("hosts"));
-    marks::write(&program, &samples.join("marks"));
-    out_of_turn::write(&program, &samples.join("out-of-turn"));
-    absent::write(&program, &samples.join("absent"));
-    witness::write(&program, &samples.join("witness"));
+}
+
+#[test]
+#[ignore = "it writes into tests/released (make released)"]
+fn all_files() {
+    let Release { program, dir, .. } = Release::create();
+    all_files::write(&program, &dir.join("all-files-stopped"), End::Stopped);
+    all_files::write(&program, &dir.join("all-files-killed"), End::Killed);
+}
+
+/// Declares a test for each module that writes a sample of its name, so that one can be repeated alone.
+macro_rules! samples {
+    ($($module:ident),*) => {$(
+        #[test]
+        #[ignore = "it writes into tests/released (make released)"]
+        fn $module() {
+            let Release { program, dir, .. } = Release::create();
+            super::$module::write(&program, &dir.join(stringify!($module).replace('_', "-")));
+        }
+    )*};
+}
+
+samples!(absent, fleet, hosts, ids, journals, local_holds, marks, out_of_turn, progress, witness);
+
+#[test]
+#[ignore = "it writes into tests/released (make released)"]
+fn recordings_and_key() {
+    let Release { program, dir: samples, .. } = Release::create();
     recordings(&program, &samples.join("recordings"));
+
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);
     fs::copy(dir.join("group.key"), samples.join("group.key")).unwrap();

@@ -132,9 +132,13 @@ fn assert_delivered(sample: &Sample, group: &Group, member: usize) {
     let expected = sample.messages.iter().map(|(position, text)| (*position, Some(text.as_str())));
     assert_eq!(delivered.collect::<BTreeMap<_, _>>(), expected.collect());
 
+    // The log has the positions of the gap. A history has the announcement of the loss instead.
     let (from, to) = sample.gap;
-    let [missed] = reader.all("missed")[..] else { panic!("{:?}", reader.seen) };
-    assert_kept(&json!({"from": from, "to": to}).to_string(), missed);
+    match (&reader.all("missed")[..], &reader.all("loss")[..]) {
+        ([missed], []) => assert_kept(&json!({"from": from, "to": to}).to_string(), missed),
+        ([], [loss]) => assert_eq!(loss["after"], from - 1),
+        _ => panic!("{:?}", reader.seen),
+    }
 }
 
 #[test]

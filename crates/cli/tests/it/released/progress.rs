@@ -50,7 +50,8 @@ pub(super) fn write(program: &Path, name: &Path) {
 
     let readers = [("deliveries --as one", 1), ("deliveries --as .two/%", 2)];
     for (reader, count) in readers {
-        group.ok(0, &format!("{reader} --from 1 --count {count}"));
+        // The recovery has skipped the first positions.
+        group.run(0, &format!("{reader} --from 1 --count {count}")).reports(1, "a gap");
     }
     let subscribers = [
         ("subscribe --as all", "news"),
