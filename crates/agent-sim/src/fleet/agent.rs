@@ -15,6 +15,8 @@ use std::{
     sync::{LazyLock, mpsc},
 };
 
+const KEY_LINE: &str = "using the group key";
+
 /// An agent needs this handle for SIGHUP. Its log lines go to the trace.
 static LEVEL: LazyLock<Level> = LazyLock::new(|| log::start(Some("off"), None).unwrap());
 
@@ -25,7 +27,8 @@ pub(super) async fn main(flags: Vec<String>, printed: mpsc::Sender<String>) -> i
     let args = Agent::from_arg_matches(&command.try_get_matches_from(flags).unwrap()).unwrap();
 
     let output = Output::to(Format::Human, move |line| {
-        trace::note(&line);
+        // The key is random, so its fingerprint would make the traces of one seed differ.
+        trace::note(if line.starts_with(KEY_LINE) { KEY_LINE } else { &line });
         drop(printed.send(line));
     });
     let context =
