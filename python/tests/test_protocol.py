@@ -89,9 +89,7 @@ def test_each_call_states_the_number(fake: FakeAgent) -> None:
 @pytest.mark.usefixtures("_endless_limits")
 @pytest.mark.parametrize("timeout", [None, 3600])
 @pytest.mark.parametrize("call", CALLS)
-def test_agent_of_the_release_is_refused_at_once(
-    released: Agent, call: str, timeout: float | None
-) -> None:
+def test_agent_of_the_release_is_refused_at_once(released: Agent, call: str, timeout: float | None) -> None:
     with pytest.raises(roundelay.Refused) as failed:
         CALLS[call](timeout=timeout, agent=released.address)
 
