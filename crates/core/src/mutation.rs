@@ -162,4 +162,6 @@ pub enum RestartMutation {
     LeadsPastUnsent,
     /// V16: a late member does not tell the others.
     HidesLateness,
+    /// V17: a newcomer, or a member that has lost a file, counts as complete.
+    VouchesBlindly,
 }

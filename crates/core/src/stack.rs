@@ -590,7 +590,7 @@ impl Stack {
             }
             (Command::DiskFull(took), _) => self.on_disk_tested(took, Some(Cause::FullDisk), cx),
             (Command::Incomplete(completeness), Some(group)) => {
-                group.change.machine.restore_completeness(completeness);
+                group.change.step(cx, |change, cx| change.restore_completeness(completeness, cx));
             }
             (Command::Stalled(took), _) => self.on_stalled(took, cx),
             (Command::Roles(command), _) => self.drive_roles(Input::Command(command), cx),

@@ -39,6 +39,8 @@ pub(crate) enum Plant {
     EarlyCommit,
     /// A late member does not tell the others.
     HiddenLateness,
+    /// Members count as having data that they may lack.
+    BlindTrust,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,6 +131,7 @@ impl Setup {
         match self.plant? {
             Plant::LocalRead => None,
             Plant::EarlyCommit => Some(RestartMutation::EarlyValueCommit),
+            Plant::BlindTrust => Some(RestartMutation::VouchesBlindly),
             Plant::HiddenLateness => Some(RestartMutation::HidesLateness),
         }
     }

@@ -1,11 +1,16 @@
 //! A member that may lack values, job records or holds does not count as having them (V17).
 
-use super::{on_fleet, under_load};
+use super::{jobs::DAY, on_fleet};
 use crate::{
-    fleet::{Damage, Fleet, JOBS, RECORD, Setup, Storage, VALUES},
-    millis, secs,
+    fleet::{Damage, Fleet, JOBS, Plant, RECORD, STOP_MAX, Setup, Storage, VALUES},
+    secs,
 };
-use std::fs;
+use roundelay::host::simulated::Limits;
+use roundelay_client::{Schedule, Turn};
+use std::{fs, num::NonZeroUsize};
+
+/// So many job records take a while on a slow uplink.
+const JOB_COUNT: usize = 80;
 
 fn durable(machines: usize) -> Setup {
     Setup { storage: Storage::Durable, ..Setup::of(machines) }
@@ -71,6 +76,41 @@ fn majority_waits_for_the_only_intact_file() {
             });
         }
     }
+}
+
+#[test]
+fn majority_without_the_rule_loses_data() {
+    for name in [VALUES, JOBS] {
+        on_fleet(Setup { plant: Some(Plant::BlindTrust), ..durable(3) }, |fleet| {
+            confirm_without_n2(fleet);
+            fleet.damage(0, name, Damage::Flip);
+            fleet.start_all(&[0, 2]);
+
+            assert_eq!(get(fleet, 2).as_deref() == Some("old"), name == VALUES);
+            assert_eq!(fleet.runs_daily_job(2, "payroll"), name == JOBS);
+        });
+    }
+}
+
+#[test]
+fn detached_lock_outlasts_a_damaged_record() {
+    on_fleet(durable(3), |fleet| {
+        fleet.kill(2);
+        fleet.wait(secs(2));
+        let hold = fleet.call(0, async |client| client.acquire("deploy", secs(600)).await.unwrap());
+
+        fleet.cut_power(1);
+        fleet.damage(0, RECORD, Damage::Flip);
+        fleet.start(0);
+        fleet.start(2);
+        let rival = fleet.wait_for_lock(2, "deploy");
+        fleet.wait(secs(20));
+
+        fleet.start_all(&[1, 0]);
+        assert!(rival.is_running() && fleet.data_dir(0).join("set-aside-1").join(RECORD).exists());
+        fleet.call(0, async move |client| client.release("deploy", &hold.id).await.unwrap());
+        fleet.join(rival);
+    });
 }
 
 #[test]
@@ -198,18 +238,50 @@ fn newcomer_does_not_vouch_before_it_has_saved_its_copy() {
 
 #[test]
 fn agents_in_memory_that_restart_in_turn_forget_no_job() {
-    for pause in [0, 300, 600].map(millis) {
-        let setup = Setup { storage: Storage::Memory, ..Setup::of(3) };
-        under_load(setup, |trial| {
-            trial.fleet.wait(secs(10));
-            (0..3).for_each(|at| trial.fleet.throttle(at, 10_000));
-            for at in 0..3 {
-                trial.fleet.stop(&[at]);
-                trial.start(at);
-                trial.fleet.wait(pause);
+    assert_eq!(repeats_after_restarts(None, Fleet::terminate), Some(0));
+    assert_eq!(repeats_after_restarts(None, Fleet::kill), Some(0));
+    assert!(repeats_after_restarts(Some(Plant::BlindTrust), Fleet::kill) > Some(0));
+}
+
+/// Restarts two of three agents without data directories, and ends the third while it hands them its job records.
+/// Returns how many finished jobs run again, or `None` if the group waits.
+fn repeats_after_restarts(plant: Option<Plant>, end: fn(&mut Fleet, usize)) -> Option<usize> {
+    let limits = Limits { job_chunk: NonZeroUsize::new(2), ..Limits::default() };
+    let setup = Setup { storage: Storage::Memory, plant, limits, ..Setup::of(3) };
+
+    let mut repeats = None;
+    on_fleet(setup, |fleet| {
+        assert_eq!(run_due_jobs(fleet), Some(JOB_COUNT));
+        (0..2).for_each(|at| fleet.stop(&[at]));
+
+        fleet.throttle(2, 3_000);
+        fleet.start(0);
+        assert!(fleet.run_until(secs(60), |fleet| fleet.judge.is_member("n0")));
+        fleet.start(1);
+        fleet.run_until(secs(10), |fleet| fleet.judge.is_member("n1"));
+
+        end(fleet, 2);
+        assert!(fleet.run_until(STOP_MAX, |fleet| !fleet.is_running(2)));
+        fleet.heal();
+        repeats = run_due_jobs(fleet);
+    });
+    repeats
+}
+
+/// Calls many daily jobs, and returns how many of them have run, or `None` if the group waits.
+fn run_due_jobs(fleet: &mut Fleet) -> Option<usize> {
+    fleet.call(0, async |client| {
+        let mut runs = 0;
+        for number in 0..JOB_COUNT {
+            let name = format!("job{number}");
+            let job = client.with_timeout(secs(30)).job(&name, Schedule::Every(DAY));
+            if let Turn::Due(guard) = job.await.ok()? {
+                guard.finish(0).await.unwrap();
+                runs += 1;
             }
-        });
-    }
+        }
+        Some(runs)
+    })
 }
 
 #[test]

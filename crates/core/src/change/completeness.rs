@@ -8,6 +8,7 @@ use super::{
     types::{Event, Flags, Report},
 };
 use crate::{
+    mutation::RestartMutation,
     roles::lacks_disk,
     view::{
         Value, View, is_successor,
@@ -57,7 +58,10 @@ pub(super) fn donors(
 
 impl ViewChange {
     /// Takes the state of the disk. A restarted member has not sent its report yet, because it has no link.
-    pub(crate) fn restore_completeness(&mut self, completeness: Completeness) {
+    pub(crate) fn restore_completeness(&mut self, completeness: Completeness, cx: &mut Cx<'_>) {
+        if cx.omits(RestartMutation::VouchesBlindly) {
+            return;
+        }
         self.node.completeness = completeness;
 
         if let Some(report) = self.role.member_mut().and_then(|it| it.ending.report.as_mut()) {
@@ -103,7 +107,7 @@ impl Local {
 
     /// Updates the completeness for a view that lists this node, before its record is saved.
     pub(super) fn enter_view(&mut self, value: &Value, cx: &mut Cx<'_>) {
-        if !self.keeps_data {
+        if !self.keeps_data || cx.omits(RestartMutation::VouchesBlindly) {
             return;
         }
 

@@ -296,8 +296,7 @@ impl NextView<'_> {
     }
 
     fn leaves(&self, position: usize) -> bool {
-        contains(self.leavers, position)
-            || self.reports[position].is_some_and(|report| report.leaves())
+        contains(self.leavers, position) || self.reports[position].is_some_and(Report::leaves)
     }
 
     /// The member's state of the locks, and whether it leaves without holding one (H18).

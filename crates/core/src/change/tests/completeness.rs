@@ -7,7 +7,7 @@ use Completeness::{Complete, Doubtful, Lacking};
 /// wants to leave.
 fn next_members(own: Completeness, others: &[Completeness]) -> Option<Vec<usize>> {
     let mut p1 = machine(0, 0);
-    p1.change.restore_completeness(own);
+    p1.change.node.completeness = own;
     let mut p1 = Driver::of(p1);
     p1.command(bootstrap(5));
 

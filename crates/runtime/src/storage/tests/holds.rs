@@ -168,13 +168,22 @@ fn damaged_holds_are_refused() {
 }
 
 #[test]
-fn copy_that_is_set_aside_has_the_holds() {
+fn copy_that_is_set_aside_has_holds_values_and_jobs() {
     let dir = tempdir().unwrap();
     let storage = Storage::open(dir.path(), &name("p1")).unwrap();
     storage.save(&record_of(VIEW)).unwrap();
     storage.change(VIEW, &[1, 2], &[]);
 
-    let aside = Storage::open(&storage.set_aside().unwrap(), &name("p1")).unwrap();
+    for name in [values::FILE, jobs::JOURNAL] {
+        fs::write(dir.path().join(name), name).unwrap();
+    }
+
+    let path = storage.set_aside().unwrap();
+    for name in [values::FILE, jobs::JOURNAL] {
+        assert_eq!(fs::read_to_string(path.join(name)).unwrap(), name);
+    }
+
+    let aside = Storage::open(&path, &name("p1")).unwrap();
     assert_eq!(aside.load_holds().unwrap(), storage.load_holds().unwrap());
     assert_eq!(aside.hold_ids(), [1, 2]);
 }

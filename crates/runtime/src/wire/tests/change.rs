@@ -112,7 +112,7 @@ impl Random {
         let instance = self.maybe(Self::instance);
         let lock = self.maybe(Self::lock_report);
 
-        let completeness = crate::wire::to_completeness(self.below(3) as i32);
+        let completeness = crate::wire::to_completeness(i32::try_from(self.below(3)).unwrap());
         let flags = roundelay_core::change::Flags::new(self.flag(), completeness);
         Report { life: instance, flags, order, lock, ceiling: self.number() }
     }
