@@ -27,6 +27,8 @@ systemctl enable roundelay
 setting() { sed -n "s/^$1=//p" /lib/systemd/system/roundelay.service; }
 install -d -o "$(setting User)" "/var/lib/$(setting StateDirectory)"
 $as_user env $(setting Environment) $(setting ExecStart) &
+# The file lists only this machine.
+roundelay init --timeout 60s
 timeout 60 sh -c 'until roundelay lock nightly -- true; do sleep 0.1; done'
 agent=$!
 

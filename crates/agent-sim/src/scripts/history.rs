@@ -612,10 +612,12 @@ fn branch_that_gives_way_keeps_none_of_its_messages() {
         let others = [(); 2].map(|()| fleet.add_member(&[]));
         fleet.send_numbered(others[0], 101..=LONG);
 
-        // The old copy is a majority by itself, and uses the same positions.
+        // The old copy is a majority by itself once the operator has confirmed it, and uses the same positions.
         restore(fleet);
         fleet.cut_off(&[0]);
-        fleet.start_all(&[0]);
+        fleet.start(0);
+        fleet.wait(secs(10));
+        fleet.init(0, 0).unwrap();
         fleet.send_numbered(0, 101..=LONG);
         fleet.wait(secs(10));
 

@@ -132,7 +132,7 @@ fn recording_is_private() {
 #[test]
 fn failed_saves_are_repeated() {
     let mut group = Group::new(2);
-    group.dir.shell("mkdir -p web1/jobs.new web1/members.txt.new");
+    group.dir.shell("mkdir -p web1/jobs.journal.new web1/members.txt.new");
     (0..2).for_each(|index| group.join(index, "--data-dir $NAME"));
     let ended = group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
     assert_contains(&ended.stderr, "error: the success of the command under the lock nightly may");
@@ -146,10 +146,10 @@ fn failed_saves_are_repeated() {
 #[test]
 fn job_record_is_saved_at_the_stop() {
     let mut group = Group::joined(1, "");
-    group.dir.shell("mkdir web1/jobs.new");
+    group.dir.shell("mkdir web1/jobs.journal.new");
     group.run(0, "lock nightly --every 1h -- true").reports(76, "web1 cannot save it");
     group[0].wait_stderr("cannot save the job records");
-    group.dir.shell("rmdir web1/jobs.new");
+    group.dir.shell("rmdir web1/jobs.journal.new");
     group.stop();
 
     group.join(0, "--data-dir $NAME");

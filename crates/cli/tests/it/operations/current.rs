@@ -9,7 +9,7 @@ const JOB: &str = "lock purge --every 1h -- false";
 #[test]
 fn pause_survives_sigkill_or_fails() {
     let mut group = Group::joined(1, "");
-    let obstacle = group.dir.join("web1/jobs.new");
+    let obstacle = group.dir.join("web1/jobs.journal.new");
     fs::create_dir(&obstacle).unwrap();
     group.run(0, JOB).reports(1, "");
     group.run(0, "jobs purge --pause").reports(1, "may not survive a restart");
