@@ -45,14 +45,15 @@ impl Evidence<'_> {
         if let Some(problem) = stray_problem(status) {
             return Err(problem);
         }
-        if self.awaits_data {
-            return Err(self.missing_data());
-        }
         if let Some(problem) = self.unfinished_change() {
             return Err(problem);
         }
+        if self.awaits_data {
+            return Err(self.missing_data());
+        }
         if status.awaits_init {
-            return Err(observed("knows no group, and has no --join").with_hint(INIT_REMEDY));
+            return Err(observed("knows no group, and has no other machine in --join")
+                .with_hint(INIT_REMEDY));
         }
         if status.view == 0 {
             return Err(self.outside());
