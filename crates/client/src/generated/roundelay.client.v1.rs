@@ -1136,7 +1136,8 @@ pub struct StatusResponse {
     pub provisional: bool,
     #[prost(message, optional, tag = "34")]
     pub features: ::core::option::Option<Features>,
-    /// The addresses of --join, while the agent is in no group and no node has answered there.
+    /// The addresses of --join, while the agent is in no group and no node has answered there. In a group that has always
+    /// had one member: the new addresses that have not answered yet. The group grants nothing until they have, or until Init.
     #[prost(string, repeated, tag = "35")]
     pub unanswered: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The lease of the group in milliseconds, or 0 if it is unknown.
@@ -1154,7 +1155,7 @@ pub struct StatusResponse {
     /// listed for a moment. Not set for a local request.
     #[prost(string, repeated, tag = "40")]
     pub awaited_members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether the agent knows no group and has no --join. It waits for Init, or for its former group to find it.
+    /// Whether the agent knows no group, and no other machine. It waits for Init, or for its former group to find it.
     #[prost(bool, tag = "45")]
     pub awaits_init: bool,
     /// The members with full disks that the group cannot do without. It refuses ordered messages meanwhile.
@@ -2039,7 +2040,7 @@ pub struct InitRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InitResponse {
-    /// Number of the first view of the new group.
+    /// Number of the first view of the new group, or 0 if the call has confirmed an existing one.
     #[prost(uint64, tag = "1")]
     pub view: u64,
 }
@@ -2172,7 +2173,7 @@ pub struct ListLogRequest {
     /// The process that the caller's view lists. Any other one refuses the call.
     #[prost(bytes = "bytes", tag = "1")]
     pub instance: ::prost::bytes::Bytes,
-    /// Whether the caller waits until the member has fetched its messages.
+    /// Whether the caller waits until the member has its messages. The member then lists only those that it has verified.
     #[prost(bool, tag = "2")]
     pub is_leaving: bool,
 }
@@ -2186,7 +2187,7 @@ pub struct ListLogResponse {
     /// Whether the member is about to leave for good.
     #[prost(bool, tag = "3")]
     pub is_leaving: bool,
-    /// Whether the member reads older messages at another one, or pauses after such a read.
+    /// Whether the member verifies its messages, reads older ones at another member, or pauses after such a read.
     #[prost(bool, tag = "4")]
     pub is_fetching: bool,
 }
@@ -3385,7 +3386,8 @@ pub mod agent_client {
             self.inner.unary(req, path, codec).await
         }
         /// Creates a new group at an agent that waits for that (see StatusResponse.awaits_init). In the first three seconds of
-        /// the agent, the call waits for a former group to find it. Fails with FAILED_PRECONDITION at any other agent.
+        /// the agent, the call waits for a former group to find it. At a member with StatusResponse.unanswered, it confirms
+        /// the existing group instead. Fails with FAILED_PRECONDITION at any other agent.
         pub async fn init(
             &mut self,
             request: impl tonic::IntoRequest<super::InitRequest>,
@@ -4079,7 +4081,8 @@ pub mod agent_server {
             request: tonic::Request<super::ResizeRequest>,
         ) -> std::result::Result<tonic::Response<super::ResizeResponse>, tonic::Status>;
         /// Creates a new group at an agent that waits for that (see StatusResponse.awaits_init). In the first three seconds of
-        /// the agent, the call waits for a former group to find it. Fails with FAILED_PRECONDITION at any other agent.
+        /// the agent, the call waits for a former group to find it. At a member with StatusResponse.unanswered, it confirms
+        /// the existing group instead. Fails with FAILED_PRECONDITION at any other agent.
         async fn init(
             &self,
             request: tonic::Request<super::InitRequest>,

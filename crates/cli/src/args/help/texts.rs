@@ -27,7 +27,8 @@ Lost lock: COMMAND and all processes that it started receive SIGTERM, and SIGKIL
 --grace sets the time between the two. The manual lists its defaults and limits in docs/lock-rules.md.
 
 If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if `roundelay lock` got SIGTERM \
-before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended.
+before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended. If both processes are \
+killed, the agent stops COMMAND, or else keeps the lock until it ends.
 
 If COMMAND is suspended with Ctrl-Z, it keeps the lock. If it is still waiting for the lock, others go first.
 
