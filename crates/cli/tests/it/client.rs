@@ -87,6 +87,8 @@ async fn calls_work_through_an_agent() {
     assert_eq!((&*member.name, member.role, member.state), ("web1", Role::Member, MemberState::Up));
 
     assert_eq!(client.set("key", "1").wait(Audience::All).await.unwrap().reached, Some(1));
+    // The hint comes from the agent's copy for subscribers, which follows a change by a moment.
+    client.subscribe("key").await.unwrap().next().await.unwrap();
     assert!(client.publish("key", "2").await.unwrap().keeps_value);
     assert_eq!(client.get("key").await.unwrap().unwrap().payload, "1");
     for repeated in [false, true] {

@@ -140,7 +140,7 @@ fn failed_saves_are_repeated() {
 
     group.dir.shell("rmdir web1/*.new");
     wait_until("the saved address", || group.dir.read("web1/members.txt").starts_with("web2 "));
-    wait_until("the saved job", || group.dir.join("web1/jobs").exists());
+    wait_until("the saved job", || group.dir.join("web1/jobs.journal").exists());
 }
 
 #[test]

@@ -12,7 +12,9 @@ fn next_members(own: Completeness, others: &[Completeness]) -> Option<Vec<usize>
     p1.command(bootstrap(5));
 
     let mut inputs: Vec<_> = (others.len() + 1..5).map(suspect).collect();
-    inputs.push(Input::Command(Command::Renew));
+    if inputs.is_empty() {
+        inputs.push(Input::Command(Command::Renew));
+    }
     for (from, completeness) in (1..).zip(others) {
         let flags = Flags::new(from == 4, *completeness);
         inputs.push(promise_with(from, 1, Report { flags, ..idle_report(5, from) }));
