@@ -11,8 +11,6 @@ use core::time::Duration;
 
 /// The pause between two requests of a round.
 const REPEAT: Duration = Duration::from_millis(250);
-/// One round reads the tables of the others. The next one ends when all have those values, and a majority has saved them.
-const LEVELLING_ROUNDS: u8 = 2;
 
 /// The exchanges of one node: its own, and those that it answers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -22,12 +20,24 @@ pub(super) struct Exchanges {
     requested: u64,
     finished: u64,
     round: Option<Round>,
-    /// How many rounds the sequencer still needs, if it has asked in this view.
-    levelling_rounds: Option<u8>,
+    /// The progress of the levelling, if the sequencer has asked for one in this view.
+    levelling: Option<Levelling>,
     /// The requests of other members that have no final answer yet.
     owed: BTreeMap<NodeId, Owed>,
     /// Whether this node has had all confirmed values at some time since it has become a member (K11).
     is_complete: bool,
+}
+
+/// The steps that make the tables of all members equal. They take two rounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Levelling {
+    /// The first round reads the tables of the others. It waits for no disk.
+    Reading,
+    /// The second round brings those values to all members.
+    Spreading,
+    /// All members have them, and the second round waits until a majority has saved them.
+    Saving,
+    Saved,
 }
 
 /// The view of this node.
@@ -65,6 +75,12 @@ struct Owed {
     is_asked: bool,
 }
 
+impl Round {
+    fn answers_of(&self, members: &[NodeId]) -> impl Iterator<Item = (NodeId, &Answer)> {
+        members.iter().filter_map(|member| Some((*member, self.answers.get(member)?)))
+    }
+}
+
 impl Exchanges {
     pub(super) fn view(&self) -> Option<u64> {
         self.members.as_ref().map(|it| it.view)
@@ -80,13 +96,18 @@ impl Exchanges {
 
         // Answers count for one view. The members that remain are asked again.
         self.round = None;
-        self.levelling_rounds = None;
+        self.levelling = None;
         self.owed.clear();
     }
 
     /// Whether all members have the values that any of them had at [`Values::request_levelling`].
     pub(super) fn is_level(&self) -> bool {
-        self.levelling_rounds == Some(0)
+        self.levelling >= Some(Levelling::Saving)
+    }
+
+    /// Whether a majority has saved those values, too.
+    pub(super) fn is_level_on_disk(&self) -> bool {
+        self.levelling == Some(Levelling::Saved)
     }
 
     /// Returns the members that have not answered the open round, or else those that have not saved it.
@@ -103,7 +124,7 @@ impl Exchanges {
     }
 
     fn needs_round(&self) -> bool {
-        self.finished < self.requested || self.levelling_rounds > Some(0)
+        self.finished < self.requested || self.levelling.is_some_and(|it| it != Levelling::Saved)
     }
 }
 
@@ -111,7 +132,7 @@ impl Values {
     pub(super) fn request_levelling(&mut self, cx: &mut Cx<'_>) {
         // The answers in an open round may be older than this request.
         self.exchanges.round = None;
-        self.exchanges.levelling_rounds = Some(LEVELLING_ROUNDS);
+        self.exchanges.levelling = Some(Levelling::Reading);
         self.advance_exchanges(cx);
     }
 
@@ -244,42 +265,58 @@ impl Values {
     fn finish_round(&mut self, cx: &mut Cx<'_>) -> bool {
         let Some(members) = &self.exchanges.members else { return false };
         let Some(round) = &self.exchanges.round else { return false };
-        if !self.is_finished(round, &members.others) {
+        if !self.has_all_values(round, &members.others) {
             return false;
         }
 
-        self.exchanges.is_complete = true;
-        self.exchanges.finished = round.ticket;
-        self.exchanges.round = None;
+        let ticket = round.ticket;
+        let is_durable = self.is_durable(round, &members.others);
+        let exchanges = &mut self.exchanges;
 
-        if let Some(left) = &mut self.exchanges.levelling_rounds {
-            *left = left.saturating_sub(1);
+        // A newcomer gets its copy with the first proposal (V17). So a full disk here must not delay that one.
+        let is_first_round = exchanges.levelling == Some(Levelling::Reading);
+        exchanges.levelling = exchanges.levelling.map(|step| match step {
+            Levelling::Reading => Levelling::Spreading,
+            Levelling::Spreading | Levelling::Saving if !is_durable => Levelling::Saving,
+            Levelling::Spreading | Levelling::Saving | Levelling::Saved => Levelling::Saved,
+        });
+        if !is_durable && !is_first_round {
+            return false;
         }
 
+        exchanges.is_complete = true;
+        exchanges.round = None;
         cx.cancel_timer(Timer::Exchange);
-        cx.emit(Event::Exchanged(self.exchanges.finished));
+
+        if is_durable {
+            exchanges.finished = ticket;
+            cx.emit(Event::Exchanged(ticket));
+        }
         true
     }
 
-    fn is_finished(&self, round: &Round, others: &[NodeId]) -> bool {
-        let answers = || others.iter().filter_map(|it| Some((*it, round.answers.get(it)?)));
+    /// Whether the others have the table of this round, and this node has all confirmed values.
+    fn has_all_values(&self, round: &Round, others: &[NodeId]) -> bool {
         let is_read = |(member, answer): &(NodeId, &Answer)| {
             answer.summary.is_none_or(|summary| self.has_table(*member, summary))
         };
-        let has_read_all = answers().filter(is_read).count() == others.len();
-
-        // After a power failure, the group continues with any majority. One of its disks has to have the change. If
-        // too few members keep values for that, all of those have to save it.
-        let keepers = || answers().filter(|(_, answer)| answer.summary.is_some());
-        let own_disk = usize::from(is_saved(self.saved, round.summary.end));
-        let disks = own_disk + keepers().filter(|(_, answer)| answer.is_saved).count();
-        let is_durable = 2 * disks > others.len() + 1 || disks == keepers().count() + 1;
+        let has_read_all = round.answers_of(others).filter(is_read).count() == others.len();
 
         // K11: if all members are new, a missing value may have been confirmed before they came. A complete member has
         // taken part in each round since, so a value that it lacks was never confirmed.
-        let has_witness =
-            self.exchanges.is_complete || answers().any(|(_, answer)| answer.is_complete);
-        has_read_all && is_durable && (has_witness || self.has_source_for_missing())
+        let has_complete = self.exchanges.is_complete
+            || round.answers_of(others).any(|(_, answer)| answer.is_complete);
+        has_read_all && (has_complete || self.has_source_for_missing())
+    }
+
+    /// After a power failure, the group continues with any majority. One of its disks has to have the change. If too few
+    /// members keep values for that, all of those have to save it.
+    fn is_durable(&self, round: &Round, others: &[NodeId]) -> bool {
+        let keepers = || round.answers_of(others).filter(|(_, answer)| answer.summary.is_some());
+        let own_disk = usize::from(is_saved(self.saved, round.summary.end));
+        let disks = own_disk + keepers().filter(|(_, answer)| answer.is_saved).count();
+
+        2 * disks > others.len() + 1 || disks == keepers().count() + 1
     }
 
     /// Whether the latest batch has all missing values. It enters the table only after the exchange.

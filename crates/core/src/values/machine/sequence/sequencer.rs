@@ -189,7 +189,11 @@ impl Values {
                 Proposal { values, ..Proposal::default() }
             }
 
-            Stage::Proposing(proposal) if proposal.is_accepted(&member.keepers, cx) => {
+            // A read may return a value of the levelling, even if the round has no batch that takes it to the disks.
+            Stage::Proposing(proposal)
+                if proposal.is_accepted(&member.keepers, cx)
+                    && self.exchanges.is_level_on_disk() =>
+            {
                 sequencer.stage = Stage::Idle;
                 let commit = Step::Commit(sequencer.round);
                 for keeper in member.keepers.clone() {
