@@ -187,16 +187,16 @@ impl MemberState {
             return self.connectivity.mutual(heard);
         }
 
-        let without_slow = self.fully_connected(heard, self.all() & !slow);
+        let without_slow = self.fully_connected(heard, self.all() & !slow, node);
         if slow == 0 || self.view().is_quorum(without_slow) {
             without_slow
         } else {
-            self.fully_connected(heard, self.all())
+            self.fully_connected(heard, self.all(), node)
         }
     }
 
     /// Selects members that can all hear each other. Late members and suspects go first, unless that costs the majority.
-    fn fully_connected(&self, heard: u64, among: u64) -> u64 {
+    fn fully_connected(&self, heard: u64, among: u64, node: &Local) -> u64 {
         // Suppose A loses packets, and its link to B stalls. Without this, the later end would go, and that is the healthy B.
         let late = self.connectivity.late;
         let suspects = self.suspects.positions(self.view());
@@ -206,7 +206,15 @@ impl MemberState {
         let has_majority = |keep: &u64| keep.count_ones() as usize >= self.view().majority();
 
         let mut preferred = [(late, suspects), (0, suspects)].into_iter().map(select);
-        preferred.find(has_majority).unwrap_or_else(|| select((0, 0)))
+        let keep = preferred.find(has_majority).unwrap_or_else(|| select((0, 0)));
+
+        // The next view lists a complete member anyway (V17), and would end at once if that one lacked a link.
+        let incomplete = self.incomplete(node);
+        let has_complete = |keep: &u64| keep & !incomplete != 0;
+        if has_complete(&keep) {
+            return keep;
+        }
+        Some(select((incomplete, 0))).filter(has_complete).filter(has_majority).unwrap_or(keep)
     }
 
     /// Returns the suspects for a next view that keeps these members.
