@@ -25,6 +25,7 @@ pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
 mod saver;
+mod tally;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod values;
@@ -46,8 +47,12 @@ use std::{
     fs::{self, File, TryLockError},
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
 };
+use tally::{RECORD_SLOT, Tally};
 
 const FILE: &str = "view.redb";
 /// The name of the file until it is complete.
@@ -118,8 +123,9 @@ pub enum StorageError {
     },
     /// The record or the holds are damaged.
     #[error(
-        "{} is damaged ({reason}); move the data directory away and restart, to join the group as a \
-         new member, if other members run. Do not restore an older copy, because it lacks what this member has agreed to since",
+        "{} is damaged ({reason}). If other members run, move the data directory away and restart with the address of \
+         one of them, to join as a new member. Only if no other machine has the group's data, restore a backup, or create \
+         a new group with --fence-above. Both lose the latest changes",
         path.display()
     )]
     Damaged {
@@ -193,6 +199,11 @@ pub(crate) struct Storage {
     content: Mutex<Option<Content>>,
     /// The inventory for the next save of the record.
     inventory: Mutex<Inventory>,
+    /// Whether the disk may lack job records that the other members have confirmed.
+    lags: AtomicBool,
+    /// The number of the last write to the file.
+    writes: AtomicU64,
+    tally: Mutex<Tally>,
 }
 
 /// Keeps other nodes out of a data directory.
@@ -214,7 +225,28 @@ struct Content {
     holds: Index,
 }
 
+impl Content {
+    /// Whether a majority can do without this member, so that every quorum has another copy.
+    fn has_spare_copy(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| view.len() > 2)
+    }
+}
+
 impl Storage {
+    fn new(database: backend::Database, node: &Name, path: PathBuf) -> Self {
+        Self {
+            database,
+            node: node.clone(),
+            lock: None,
+            content: Mutex::default(),
+            inventory: Mutex::default(),
+            lags: AtomicBool::default(),
+            writes: AtomicU64::default(),
+            tally: Mutex::new(Tally::beside(&path, RECORD_SLOT)),
+            path,
+        }
+    }
+
     /// Opens and verifies the data directory of a node. A missing directory is created.
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
         file::create_dir(dir).map_err(failed("create the data directory", dir))?;
@@ -227,21 +259,14 @@ impl Storage {
         }
 
         let database = backend::open_with_reserve(&path)?;
-        let lock = Some(Arc::new(lock));
-        let storage = Self {
-            database,
-            node: node.clone(),
-            path,
-            lock,
-            content: Mutex::default(),
-            inventory: Mutex::default(),
-        };
+        let storage = Self { lock: Some(Arc::new(lock)), ..Self::new(database, node, path) };
 
         let Envelope { node: owner, inventory, .. } = storage.envelope()?;
         if owner != *node {
             return Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: node.clone() });
         }
         *sync::lock(&storage.inventory) = inventory;
+        storage.take_stock_of_record()?;
 
         make_private(dir)?;
         Ok(storage)
@@ -278,8 +303,8 @@ impl Storage {
             }
 
             let rows = content.holds.apply(saves);
-            let has_copies = content.view.as_ref().is_some_and(|view| view.len() > 2);
-            self.commit(None, &rows, if has_copies { Phases::One } else { Phases::Two })
+            let phases = if content.has_spare_copy() { Phases::One } else { Phases::Two };
+            self.commit(None, &rows, phases)
         })
     }
 
@@ -302,7 +327,7 @@ impl Storage {
 
     /// Returns the stored form of a record, with the inventory as of now.
     fn wrap(&self, record: Option<&Record>) -> Envelope {
-        Envelope { inventory: *sync::lock(&self.inventory), ..Envelope::new(&self.node, record) }
+        Envelope { inventory: self.inventory_to_save(), ..Envelope::new(&self.node, record) }
     }
 
     fn envelope(&self) -> Result<Envelope> {
@@ -342,7 +367,11 @@ impl Storage {
         phases: Phases,
     ) -> Result<()> {
         let record = envelope.map(Envelope::encode);
-        backend::write(&self.database, &self.path, record.as_deref(), holds, phases)
+        let writes = self.writes.fetch_add(1, Ordering::Relaxed) + 1;
+
+        backend::write(&self.database, &self.path, record.as_deref(), holds, phases, writes)?;
+        sync::lock(&self.tally).raise(writes);
+        Ok(())
     }
 }
 
@@ -421,6 +450,9 @@ fn create_record(dir: &Path, node: &Name) -> Result<()> {
     let path = dir.join(FILE);
     let unfinished = dir.join(UNFINISHED);
 
+    // The new file counts its writes from the start.
+    Tally::beside(&path, RECORD_SLOT).reset()?;
+
     // Truncates what an interrupted attempt has left.
     file::create(&unfinished).map_err(failed("create", &unfinished))?;
     let staged = Staged::new(unfinished.clone(), &path);
@@ -458,9 +490,9 @@ fn make_private(dir: &Path) -> Result<()> {
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
     // A running node would take the removal of these files for a loss, so they are not among the replaced ones.
-    let is_temporary = [file::LAST_STOP, jobs::SNAPSHOT].contains(&name);
+    let may_vanish = [file::LAST_STOP, jobs::SNAPSHOT, tally::FILE].contains(&name);
 
-    is_temporary
+    may_vanish
         || OPEN_FILES.contains(&name)
         || REPLACED_FILES.contains(&name)
         || log::first_entry(name).is_some()

@@ -393,7 +393,8 @@ pub(super) fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
 
     // Opening a new directory ties it to this name, although the start may yet fail for a missing key.
     identity::usable_credentials(args, name)?;
-    let known = remembers_group(dir, name).or_else(|error| rejoin_if_damaged(error, dir, name));
+    let known =
+        remembers_group(dir, name).or_else(|error| rejoin_if_damaged(error, args, dir, name));
     known.map_err(|error| match &error {
         StorageError::OtherNode { owner, .. } => Usage(format!(
             "{error}. Only if this is the machine of {owner}, and not a clone of it, start the agent with --name {}",
@@ -404,9 +405,15 @@ pub(super) fn knows_group(args: &Agent, name: &Name) -> Result<bool, Usage> {
 }
 
 /// Lets an agent with a damaged record join its group as a new member, if it knows other members. Fails otherwise.
-fn rejoin_if_damaged(error: StorageError, dir: &Path, name: &Name) -> Result<bool, StorageError> {
+fn rejoin_if_damaged(
+    error: StorageError,
+    args: &Agent,
+    dir: &Path,
+    name: &Name,
+) -> Result<bool, StorageError> {
     let StorageError::Damaged { path, reason } = &error else { return Err(error) };
-    let Some(aside) = roundelay::set_damaged_record_aside(dir, name)? else { return Err(error) };
+    let aside = roundelay::set_damaged_record_aside(dir, name, !args.join.is_empty())?;
+    let Some(aside) = aside else { return Err(error) };
 
     tracing::warn!(
         "{} is damaged ({reason}); this agent joins its group as a new member, and its former data is in {}",

@@ -36,12 +36,17 @@ pub(super) fn read_holds(database: &Database, _: &Path) -> Result<Vec<Row>> {
     match *database {}
 }
 
+pub(super) fn read_writes(database: &Database, _: &Path) -> Result<u64> {
+    match *database {}
+}
+
 pub(super) fn write(
     database: &Database,
     _: &Path,
     _: Option<&[u8]>,
     _: &RowChanges,
     _: super::Phases,
+    _: u64,
 ) -> Result<()> {
     match *database {}
 }
@@ -54,7 +59,7 @@ pub(super) fn read_values<T>(
     match *database {}
 }
 
-pub(super) fn read_batch(database: &Database, _: &Path) -> Result<(Option<Vec<u8>>, u64)> {
+pub(super) fn read_batch(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
     match *database {}
 }
 

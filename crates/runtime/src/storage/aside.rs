@@ -18,13 +18,27 @@ impl Storage {
     /// Copies the data of this node to a new subdirectory, which is a data directory itself. The archive moves there.
     /// The files of the values and the jobs have to be closed.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
+        let dir = self.path.parent().expect("the record is in a directory");
+        let aside = next_aside(dir);
+
+        // Each further start would add a part of a copy to a disk that is full.
+        if let Err(error) = self.copy_files(dir, &aside) {
+            let _ = fs::remove_dir_all(&aside);
+            return Err(error);
+        }
+
+        let archive = dir.join(file::ARCHIVE);
+        if archive.exists() {
+            file::rename(&archive, &aside.join(file::ARCHIVE)).map_err(failed("move", &archive))?;
+        }
+        Ok(aside)
+    }
+
+    fn copy_files(&self, dir: &Path, aside: &Path) -> Result<()> {
         let _no_writes = sync::lock(&self.content);
         let written = backend::read_holds(&self.database, &self.path)?;
         let rows = RowChanges { written, ..RowChanges::default() };
-
-        let dir = self.path.parent().expect("the record is in a directory");
-        let aside = next_aside(dir);
-        Self::open(&aside, &self.node)?.write(Some(&self.envelope()?), &rows)?;
+        Self::open(aside, &self.node)?.write(Some(&self.envelope()?), &rows)?;
 
         let names = [values::FILE, jobs::JOURNAL, jobs::SNAPSHOT];
         for name in names.into_iter().filter(|name| dir.join(name).exists()) {
@@ -33,13 +47,7 @@ impl Storage {
                 .and_then(|_| disk::sync_all(&File::open(&copy)?))
                 .map_err(failed("create", &copy))?;
         }
-        log::copy(dir, &aside)?;
-
-        let archive = dir.join(file::ARCHIVE);
-        if archive.exists() {
-            file::rename(&archive, &aside.join(file::ARCHIVE)).map_err(failed("move", &archive))?;
-        }
-        Ok(aside)
+        log::copy(dir, aside)
     }
 }
 
@@ -57,14 +65,18 @@ pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
 /// Moves a damaged record to a new subdirectory, together with the ordered messages that depend on it, and returns that
 /// path. The node then joins its group as a new member, which has promised nothing, and fetches all data.
 ///
-/// Changes nothing if the directory knows no other member.
+/// Changes nothing if the directory knows no other member, unless the node has an address to join.
 ///
 /// # Errors
 ///
 /// The directory cannot be used, for example because the node is running.
-pub fn set_damaged_record_aside(dir: &Path, node: &Name) -> Result<Option<PathBuf>> {
+pub fn set_damaged_record_aside(
+    dir: &Path,
+    node: &Name,
+    can_join: bool,
+) -> Result<Option<PathBuf>> {
     let _lock = lock(dir)?;
-    if members::load(dir).contacts.is_empty() {
+    if !can_join && members::load(dir).contacts.is_empty() {
         return Ok(None);
     }
 

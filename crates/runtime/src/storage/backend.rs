@@ -16,7 +16,6 @@ use redb::{
 use reserving::ReservingFile;
 use roundelay_core::multicast::LogEntry;
 use std::{
-    collections::BTreeMap,
     fs::{self, File},
     io,
     path::Path,
@@ -28,11 +27,12 @@ const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node"
 const KEY: &str = "view";
 /// This table exists only while it has rows.
 const HOLDS: Rows = TableDefinition::new("holds");
-/// These tables have a file of their own. The second one has the last batch and the number of writes.
+/// Each file has this table, with the number of its writes. It is separate, so that a change of the holds does not rewrite the record.
+const WRITES: TableDefinition<'static, (), u64> = TableDefinition::new("writes");
+/// These tables have a file of their own. The second one has the last batch.
 const VALUES: Rows = TableDefinition::new("values");
 const BATCH: Rows = TableDefinition::new("batch");
 const BATCH_KEY: &[u8] = b"";
-const WRITES_KEY: &[u8] = b"writes";
 /// The size of redb's cache, in bytes. A record needs less.
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -40,7 +40,7 @@ const CACHE_BYTES: usize = 4 << 20;
 pub(super) fn create(path: &Path, record: Option<&[u8]>) -> Result<()> {
     let database =
         settings().create(path).map_err(|error| explain(error.into(), "create", path))?;
-    write(&database, path, record, &RowChanges::default(), Phases::Two)?;
+    write(&database, path, record, &RowChanges::default(), Phases::Two, 0)?;
     database.close().map_err(|error| explain(error.into(), "write", path))
 }
 
@@ -87,6 +87,11 @@ pub(super) fn read_holds(database: &Database, path: &Path) -> Result<Vec<Row>> {
         .map_err(|error| explain(error, "read", path))
 }
 
+/// Returns the number of writes that the file has counted. Earlier releases have counted none.
+pub(super) fn read_writes(database: &Database, path: &Path) -> Result<u64> {
+    get_writes(database).map_err(|error| explain(error, "read", path))
+}
+
 /// Replaces the record, if one is given, and changes the holds. Both reach the disk together.
 pub(super) fn write(
     database: &Database,
@@ -94,8 +99,10 @@ pub(super) fn write(
     record: Option<&[u8]>,
     holds: &RowChanges,
     phases: Phases,
+    writes: u64,
 ) -> Result<()> {
     let change = |transaction: &WriteTransaction| {
+        transaction.open_table(WRITES)?.insert((), writes)?;
         if let Some(record) = record {
             transaction.open_table(TABLE)?.insert(KEY, record)?;
         }
@@ -119,13 +126,9 @@ pub(super) fn read_values<T>(
     get_rows(database, VALUES, |_, row| decode(row)).map_err(|error| explain(error, "read", path))
 }
 
-/// Returns the last batch, and the number of writes that the file has counted.
-pub(super) fn read_batch(database: &Database, path: &Path) -> Result<(Option<Vec<u8>>, u64)> {
-    let rows = get_rows(database, BATCH, |key, row| (key.to_vec(), row.to_vec()));
-    let mut rows = BTreeMap::from_iter(rows.map_err(|error| explain(error, "read", path))?);
-
-    let writes = rows.remove(WRITES_KEY).and_then(|row| row.try_into().ok());
-    Ok((rows.remove(BATCH_KEY), writes.map_or(0, u64::from_be_bytes)))
+pub(super) fn read_batch(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
+    let rows = get_rows(database, BATCH, |_, row| row.to_vec());
+    Ok(rows.map_err(|error| explain(error, "read", path))?.pop())
 }
 
 /// Replaces or removes rows, and replaces the batch if one is given. Only one row has to be in memory at a time.
@@ -137,11 +140,11 @@ pub(super) fn write_values<'a>(
     writes: u64,
 ) -> Result<()> {
     let batch = batch.map(|row| (BATCH_KEY, Some(row)));
-    let writes = (WRITES_KEY, Some(writes.to_be_bytes().to_vec()));
 
     let change = |transaction: &WriteTransaction| {
+        transaction.open_table(WRITES)?.insert((), writes)?;
         change_rows(transaction, VALUES, rows)?;
-        change_rows(transaction, BATCH, batch.into_iter().chain([writes]))
+        change_rows(transaction, BATCH, batch.into_iter())
     };
     commit(database, path, Phases::Two, change).map_err(|error| explain(error, "write", path))
 }
@@ -160,6 +163,13 @@ fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error>
     let transaction = database.begin_read()?;
     let table = transaction.open_table(TABLE)?;
     Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
+}
+
+fn get_writes(database: &Database) -> std::result::Result<u64, redb::Error> {
+    match database.begin_read()?.open_table(WRITES) {
+        Err(TableError::TableDoesNotExist(_)) => Ok(0),
+        table => Ok(table?.get(())?.map_or(0, |writes| writes.value())),
+    }
 }
 
 fn get_rows<T>(

@@ -58,6 +58,7 @@ struct Save {
 
 /// The state of the thread.
 struct Writer {
+    storage: Arc<Storage>,
     path: PathBuf,
     dir_check: DirCheck,
     counter: WriteCounter,
@@ -79,6 +80,7 @@ impl JobFile {
 
         let (report, results) = unbounded_channel();
         let writer = Writer {
+            storage: Arc::clone(storage),
             path: path.clone(),
             dir_check,
             counter,
@@ -150,6 +152,11 @@ impl Store for Writer {
     }
 
     fn report(&mut self, written: &Result<()>) {
+        // The other members may confirm a record as soon as they hear of the failure.
+        if let Err(error) = self.storage.note_lag(written.is_err()) {
+            tracing::warn!("{error}");
+        }
+
         // An error means that the node has stopped.
         let _ = self.report.send((self.last.number, written.is_ok()));
     }
@@ -164,6 +171,11 @@ impl Writer {
         let Save { changed, jobs, .. } = &self.last;
         let changed = jobs.iter().filter(|job| changed.contains(&job.name));
         let entry = format::encode(&changed.cloned().collect::<Vec<_>>(), self.counter.next());
+
+        // A full table has dropped the changed records, but the file still has to count this write.
+        if entry.is_empty() {
+            return self.rewrite();
+        }
 
         let end = journal.stream_position().map_err(failed("write", &self.path))?;
         if let Err(error) = journal.write_all(&entry).and_then(|()| disk::sync_data(&journal)) {

@@ -52,14 +52,9 @@ impl Storage {
         let path = PathBuf::from(FILE);
         let opened = settings().create_with_backend(disk.powered(power));
         let database = opened.map_err(|error| explain(error.into(), "open", &path))?;
-        Ok(Self {
-            database,
-            node: name("p1"),
-            path,
-            lock: None,
-            content: Mutex::default(),
-            inventory: Mutex::default(),
-        })
+        // No directory has this path, so the tally stays unwritten.
+        let tally = Tally::beside(&path.join(FILE), RECORD_SLOT).into();
+        Ok(Self { tally, ..Self::new(database, &name("p1"), path) })
     }
 
     /// Creates a disk with an empty record.
@@ -338,7 +333,8 @@ fn storage_errors_name_a_remedy() {
     fs::write(&file, &intact).unwrap();
     let write = |bytes: &[u8]| {
         let database = settings().open(&file).unwrap();
-        backend::write(&database, &file, Some(bytes), &RowChanges::default(), Phases::Two).unwrap();
+        backend::write(&database, &file, Some(bytes), &RowChanges::default(), Phases::Two, 0)
+            .unwrap();
     };
     write(b"????");
     assert!(open().unwrap_err().to_string().contains("the checksum of its record is wrong"));

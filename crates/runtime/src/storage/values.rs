@@ -259,9 +259,10 @@ fn load(path: &Path) -> Result<(Saved, Found), StorageError> {
     let values = rows.into_iter().collect::<Option<_>>().ok_or_else(damaged)?;
 
     let decode = |row: Vec<u8>| to_batch(&v1::ValueBatch::decode(unseal(&row)?).ok()?).ok();
-    let (row, writes) = backend::read_batch(&database, path)?;
+    let row = backend::read_batch(&database, path)?;
     let batch = row.map(|row| decode(row).ok_or_else(damaged)).transpose()?;
-    Ok((Saved { values, batch }, Found::Intact(writes)))
+
+    Ok((Saved { values, batch }, Found::Intact(backend::read_writes(&database, path)?)))
 }
 
 #[cfg(test)]
@@ -362,6 +363,26 @@ mod tests {
         fs::remove_file(dir.path().join(FILE)).unwrap();
         file.save(value("a", 2, Some("y")));
         assert!(confirmed(&file).unwrap_err().contains("moved or deleted"));
+    }
+
+    /// This bit of redb's header has no checksum, and selects one of the last two transactions.
+    #[test]
+    fn return_to_the_previous_transaction_is_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(FILE);
+        let file = opened(dir.path());
+        for (counter, text) in [(1, "old"), (2, "new")] {
+            file.save(value("a", counter, Some(text)));
+            assert_eq!(confirmed(&file), Ok(()));
+        }
+
+        let mut after_crash = fs::read(&path).unwrap();
+        drop(file);
+        after_crash[9] ^= 1;
+        fs::write(&path, after_crash).unwrap();
+
+        assert_eq!(opened(dir.path()).take_saved().values, [value("a", 1, Some("old"))]);
+        assert_eq!(storage(dir.path()).completeness(), Completeness::Lacking);
     }
 
     #[test]

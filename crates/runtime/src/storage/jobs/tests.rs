@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     storage::{
         checksum::unseal,
+        tally,
         tests::{any_record, storage},
     },
     wire::tests::random::check,
@@ -31,7 +32,7 @@ fn change(file: &mut JobFile, number: u64) -> bool {
     iter::from_fn(|| file.results.blocking_recv()).find(|it| it.0 == number).unwrap().1
 }
 
-/// Makes three writes, crashes, and changes the journal. The record is saved after `known` of the writes.
+/// Makes three writes, loses their tally in a power cut, and changes the journal. The record is saved after `known` of them.
 fn completeness_after(known: u64, damage: impl FnOnce(&mut Vec<u8>)) -> Completeness {
     let dir = tempfile::tempdir().unwrap();
     let directory = storage(dir.path());
@@ -47,6 +48,7 @@ fn completeness_after(known: u64, damage: impl FnOnce(&mut Vec<u8>)) -> Complete
     drop((file, directory));
     damage(&mut journal);
     fs::write(dir.path().join(JOURNAL), journal).unwrap();
+    fs::remove_file(dir.path().join(tally::FILE)).unwrap();
 
     drop(opened(dir.path()));
     storage(dir.path()).completeness()
