@@ -241,8 +241,19 @@ impl Evidence<'_> {
                 let majority = Majority { needs: start.unwrap_or_default(), ..<_>::default() };
                 stopped(NO_MAJORITY).with_remedy(text).with_majority(majority)
             }
-            None => stopped(NO_MAJORITY),
+            None => match self.member_to_ask() {
+                Some(name) => stopped(NO_MAJORITY).with_remedy(format!(
+                    "If this lasts, run `roundelay doctor` on {name}, which knows why the members wait"
+                )),
+                None => stopped(NO_MAJORITY),
+            },
         }
+    }
+
+    /// Returns a member of the last view, unless this agent is one.
+    fn member_to_ask(&self) -> Option<&str> {
+        let is_member = self.members().any(|name| name == self.status.node);
+        self.members().next().filter(|_| !is_member)
     }
 
     fn remedy(&self) -> Option<Remedy> {

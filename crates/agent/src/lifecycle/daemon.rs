@@ -159,12 +159,18 @@ impl Program for Daemon<'_> {
             self.monitor.show_waiting(&bootstrap.absent).await;
         } else if self.monitor.first_view.is_running() {
             self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
+        } else if status.change.as_ref().is_some_and(|change| change.awaits_data) {
+            let text = "the group waits, because its running members may lack confirmed data; `roundelay doctor` says what to do";
+            self.context.output.error(text).await;
         } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
             // The previous group of this agent needs them.
             self.monitor.show_waiting(&change.unheard).await;
         } else if is_any_up && age < BOOTSTRAP_TIMEOUT {
             // A returning agent can join once the group has removed its earlier instance.
             self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
+        } else if is_any_up && self.node.last_view().await.is_some() {
+            let text = "other agents answer, but this one is not back in its group yet; `roundelay doctor` says why";
+            self.context.output.error(text).await;
         } else if self.is_listed {
             let text = "all members in the file are running, but this agent is not in a group with them; list \
                         the same names in the same order on every machine";
