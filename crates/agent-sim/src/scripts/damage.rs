@@ -141,6 +141,116 @@ fn file_from_before_the_stored_view_is_incomplete() {
     });
 }
 
+/// No view changes after the copy, so the record does not know of the later writes.
+#[test]
+fn file_that_lacks_its_last_writes_is_incomplete() {
+    for name in [VALUES, JOBS, RECORD] {
+        on_fleet(durable(1), |fleet| {
+            set(fleet, 0, "old");
+            assert!(fleet.runs_daily_job(0, "backup"));
+            fleet.wait(secs(1));
+            let path = fleet.data_dir(0).join(name);
+            let older = fs::read(&path).unwrap();
+
+            set(fleet, 0, "new");
+            assert!(fleet.runs_daily_job(0, "payroll"));
+            fleet.call(0, async |client| client.acquire("deploy", secs(600)).await.unwrap());
+            fleet.kill(0);
+            fs::write(path, older).unwrap();
+
+            fleet.start(0);
+            assert_eq!(get(fleet, 0), None, "{name}");
+            assert!(fleet.has_printed(0, "may lack confirmed data"));
+            assert!(!fleet.has_printed(0, "roundelay init"));
+
+            let (at, request) = fleet.advised_force(0).unwrap();
+            fleet.force(at, request).unwrap();
+            fleet.kill(0);
+            fleet.start_all(&[0]);
+        });
+    }
+}
+
+/// A job record is confirmed once a majority has saved it.
+#[test]
+fn member_that_could_not_save_a_job_does_not_vouch() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        let obstacle = fleet.data_dir(0).join("jobs.journal.new");
+        fs::create_dir(&obstacle).unwrap();
+        assert!(fleet.runs_daily_job(1, "payroll"));
+
+        (0..3).for_each(|at| fleet.cut_power(at));
+        fs::remove_dir(obstacle).unwrap();
+        fleet.damage(2, JOBS, Damage::Remove);
+        expect_wait_for_n1(fleet);
+    });
+}
+
+#[test]
+fn broken_link_does_not_cost_the_only_complete_member() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        assert!(fleet.runs_daily_job(0, "payroll"));
+        (0..3).for_each(|at| fleet.cut_power(at));
+        (0..2).for_each(|at| fleet.damage(at, VALUES, Damage::Remove));
+
+        fleet.cut_link(0, 2);
+        (0..3).for_each(|at| fleet.start(at));
+        fleet.wait(secs(20));
+        expect_all_data(fleet, 1);
+    });
+}
+
+#[test]
+fn newcomer_completes_its_copy_beside_a_full_disk() {
+    on_fleet(Setup::of(1), |fleet| {
+        set(fleet, 0, "new");
+        fleet.fill_disk(0);
+        assert!(fleet.call(0, async |client| {
+            client.with_timeout(secs(2)).set("other", "unsaved").await.is_err()
+        }));
+        fleet.kill(0);
+        fleet.start_all(&[0]);
+
+        let newcomer = fleet.add_machine(false);
+        fleet.start_all(&[newcomer]);
+        let leaving = fleet.leave(0);
+        assert!(fleet.run_until(secs(60), |_| !leaving.is_running()));
+        assert_eq!(get(fleet, newcomer).as_deref(), Some("new"));
+    });
+}
+
+/// The list is empty after all agents have stopped together.
+#[test]
+fn join_address_is_enough_to_replace_a_damaged_record() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        fleet.damage(2, RECORD, Damage::Remove);
+        fleet.write_data(2, "members.txt", "");
+
+        fleet.start_all(&[2]);
+        assert_eq!(get(fleet, 2).as_deref(), Some("new"));
+    });
+}
+
+#[test]
+fn former_member_refers_to_the_doctor_of_the_last_one() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        for at in [2, 1, 0] {
+            fleet.stop(&[at]);
+        }
+        fleet.damage(0, VALUES, Damage::Remove);
+        (0..3).for_each(|at| fleet.start(at));
+        fleet.wait(secs(30));
+
+        let advice = fleet.doctor(1).unwrap().concat();
+        assert!(advice.contains("`roundelay doctor` on n0"), "{advice}");
+        assert!(!(0..3).any(|at| fleet.has_printed(at, "none of them knows a group")));
+    });
+}
+
 #[test]
 fn member_repairs_itself_beside_an_intact_one() {
     for name in [VALUES, JOBS, RECORD] {
