@@ -31,6 +31,7 @@ pub(crate) mod tests;
 pub(crate) mod values;
 pub(crate) mod writer;
 
+#[cfg(feature = "disk")]
 pub use aside::{set_damaged_record_aside, set_group_aside};
 
 use crate::{
@@ -248,6 +249,7 @@ impl Storage {
     }
 
     /// Opens and verifies the data directory of a node. A missing directory is created.
+    #[cfg_attr(not(feature = "disk"), expect(unreachable_code, reason = "no database exists"))]
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
         file::create_dir(dir).map_err(failed("create the data directory", dir))?;
         let lock = lock(dir)?;
