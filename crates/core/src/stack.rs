@@ -416,7 +416,8 @@ impl Protocol for Stack {
 
 impl Stack {
     /// Passes the events of the group's protocols on, until they cause no further ones.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call would add 20 instructions to every input")]
     fn handle_events(&mut self, cx: &mut Cx<'_>) {
         while let Some(group) = &mut self.group
             && group.has_events()

@@ -12,7 +12,7 @@ use crate::{
     roles::lacks_disk,
     view::{
         Value, View, is_successor,
-        positions::{all, select},
+        positions::{all, each, select, set_of},
     },
 };
 
@@ -46,7 +46,7 @@ pub(super) fn donors(
     }
     if complete != 0 {
         let best = if complete & keep == 0 { complete } else { complete & keep };
-        return Some(best.isolate_lowest_one());
+        return Some(set_of(each(best).next()));
     }
 
     // Suppose A and B confirm a value, and A restarts with a damaged file while B is off. If A went on with the

@@ -5,6 +5,7 @@ use crate::{change::ViewChange, multicast::Multicast, scheduler::Scheduler, valu
 
 impl Stack {
     /// Asks for the data that this member may lack, and tells the view change when all of it is on disk.
+    #[cold]
     pub(super) fn fetch_missing_data(&mut self, cx: &mut Cx<'_>) {
         let Some(group) = &mut self.group else { return };
         if !group.change.machine.can_fetch_data() {
