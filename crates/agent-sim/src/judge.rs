@@ -261,7 +261,9 @@ impl Judge {
 
         match members.excuse_lost_data() {
             Some(Excuse::DisksLost) => Some(Excuse::NeedsForce),
-            None if members.lacks_intact_copy() => Some(Excuse::NeedsForce),
+            None if members.lacks_intact_copy() || members.lacks_intact_majority() => {
+                Some(Excuse::NeedsForce)
+            }
             excuse => excuse.or(members.excuse_standstill(None, is_durable)),
         }
     }
