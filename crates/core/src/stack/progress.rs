@@ -130,9 +130,12 @@ impl Stack {
         let has_only_copy = values.has_only_copy();
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
-        // Nodes that leave can have the last copy of a rumor only if no other one remains.
+        // Nodes that leave can have the last copy of a rumor only if no other one remains. A neighbour whose link is
+        // silent may only be cut off, even if gossip has declared it dead.
         let is_leaving = |node: &NodeId| values.is_leaving(*node);
-        let all_leave = remaining.iter().all(is_leaving);
+        let peers = self.detector.machine.peers();
+        let silent = peers.iter().filter(|(_, state)| *state == State::Suspect);
+        let all_leave = remaining.iter().chain(silent.map(|(peer, _)| peer)).all(is_leaving);
         let unpassed = self.first_owed_rumor(gossip, all_leave);
         let is_joining = self.view().is_none() && self.plan().is_none();
         let neighbors = values.peers().chain(remaining.iter().copied());
