@@ -297,7 +297,7 @@ mod tests {
     fn agent_that_ends_by_itself_fails() {
         let mut trial = trial(1);
         trial.fleet.kill(0);
-        trial.fleet.write_data(0, "view.redb", "damaged");
+        trial.fleet.write_data(0, "order-00000000000000000001.log", "durable");
 
         trial.start(0);
         trial.fleet.wait(secs(5));

@@ -308,7 +308,9 @@ impl Members {
     /// Whether a member has lost its disk, and those with damaged files bring such members to half of all.
     pub(super) fn lacks_intact_majority(&self) -> bool {
         let intact = self.names.intersection(&self.intact()).count();
-        !self.names.is_subset(&self.with_data) && 2 * intact <= self.names.len()
+        let has_both =
+            !self.names.is_subset(&self.with_data) && !self.names.is_disjoint(&self.damaged);
+        has_both && 2 * intact <= self.names.len()
     }
 
     /// Returns the machines that count towards a required majority. A damaged file is like a lost disk in that respect.

@@ -44,6 +44,8 @@ fn old_copy_gives_way_and_keeps_its_data() {
 
     group[1].signal("STOP");
     fs::copy(&backup, &record).unwrap();
+    // This file would reveal that the record is old. In a copy of the whole directory, it is just as old.
+    fs::remove_file(group.dir.join("web1/writes")).unwrap();
     let durable = format!("--lease 1s --data-dir $NAME --join {}", group.address(1));
     group.start(0, &durable).wait_view_size(1);
     group.ok(0, "send void");
