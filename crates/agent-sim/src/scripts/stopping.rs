@@ -147,14 +147,16 @@ fn observers_that_are_cut_off_together_warn_of_their_messages() {
 
 #[test]
 fn last_members_that_have_lost_their_observer_warn_of_their_messages() {
-    on_fleet(Setup { observers: 1, ..Setup::of(2) }, |fleet| {
-        fleet.cut_off(&[0, 1]);
-        fleet.call(0, async |client| client.publish("news", "confirmed").await.unwrap());
-        fleet.wait(crate::millis(3_200));
+    for silence in [millis(3_200), secs(15), secs(60)] {
+        on_fleet(Setup { observers: 1, ..Setup::of(2) }, |fleet| {
+            fleet.cut_off(&[0, 1]);
+            fleet.call(0, async |client| client.publish("news", "confirmed").await.unwrap());
+            fleet.wait(silence);
 
-        fleet.stop(&[0, 1]);
-        assert!(fleet.has_printed(0, "published messages"));
-    });
+            fleet.stop(&[0, 1]);
+            assert!(fleet.has_printed(0, "published messages"), "after {silence:?}");
+        });
+    }
 }
 
 #[test]

@@ -130,16 +130,17 @@ impl Stack {
         let has_only_copy = values.has_only_copy();
         let mut receivers = remaining.iter().filter(|node| owes_values(node) || owes_jobs(node));
 
-        // Nodes that leave can have the last copy of a rumor only if no other one remains. A neighbour whose link is
-        // silent may only be cut off, even if gossip has declared it dead.
+        // Nodes that leave can have the last copy of a rumor only if no other one remains. A node that seems dead may
+        // only be cut off. Waiting does not help it, but the rumors are still owed.
         let is_leaving = |node: &NodeId| values.is_leaving(*node);
-        let peers = self.detector.machine.peers();
-        let silent = peers.iter().filter(|(_, state)| *state == State::Suspect);
-        let all_leave = remaining.iter().chain(silent.map(|(peer, _)| peer)).all(is_leaving);
+        let all_leave = remaining.iter().all(is_leaving);
+        let is_last = all_leave && !gossip.former_members().any(|it| it.state == MemberState::Dead);
         let unpassed = self.first_owed_rumor(gossip, all_leave);
+
         let is_joining = self.view().is_none() && self.plan().is_none();
         let neighbors = values.peers().chain(remaining.iter().copied());
-        let mut listeners = neighbors.filter(|node| all_leave || !is_leaving(node));
+        let mut listeners =
+            neighbors.filter(|node| !is_leaving(node) || (all_leave && unpassed.is_some()));
 
         // Rumors that another node has had are not worth the wait for one that is down.
         let has_values = values.table().end() > 0;
@@ -152,7 +153,7 @@ impl Stack {
             owes_jobs: remaining.iter().any(owes_jobs),
             has_receiver: receivers
                 .any(|node| has_only_copy || is_awaited(*node, has_values || owes_jobs(node))),
-            owes_rumors: unpassed.is_some(),
+            owes_rumors: self.first_owed_rumor(gossip, is_last).is_some(),
             has_listener: is_joining || listeners.any(|node| is_awaited(node, has_unconfirmed)),
             handed_over: unpassed.unwrap_or(self.owed_rumors.end) + values.served(),
             ..Progress::default()
