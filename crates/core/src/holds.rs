@@ -17,6 +17,7 @@
 //! | `disk` | the saves that replies wait for |
 //! | `views`, `timers` | carry the table from one view to the next, and the remaining times to a newcomer |
 
+mod ahead;
 mod changes;
 mod disk;
 mod encoding;

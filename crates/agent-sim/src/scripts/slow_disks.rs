@@ -2,12 +2,12 @@
 
 use super::{OBSERVER, before_start, observed, on_fleet};
 use crate::{
-    fleet::{Fleet, Setup, Storage, calls, connect},
+    fleet::{Fleet, Program, Setup, Storage, calls, connect},
     millis, secs, trace,
 };
 use roundelay_client::api::v1;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::sleep};
 
 const SLOW: Duration = secs(6);
 
@@ -193,4 +193,29 @@ fn command_outlasts_an_outage_just_after_a_slow_take() {
         fleet.stall(0, secs(6));
         assert!(holder.is_running());
     });
+}
+
+/// The view change waits until the slow member has written the messages that are under way.
+#[test]
+fn holders_outlast_a_view_change_that_waits_for_a_slow_disk() {
+    for (slow, delay) in [(0, SLOW), (1, SLOW), (0, secs(20)), (1, secs(20))] {
+        on_fleet(Setup { storage: Storage::Durable, ..Setup::of(3) }, |fleet| {
+            let holders = [0, 1].map(|at| fleet.hold(at, &format!("service{at}")));
+            fleet.wait(secs(3));
+
+            fleet.isolate(2);
+            fleet.wait(secs(2));
+            fleet.slow_down_disk(slow, delay);
+            let _senders = [0, 1].map(|second| {
+                fleet.spawn(1 - slow, async move {
+                    sleep(secs(second)).await;
+                    connect().await.send("late").await
+                })
+            });
+
+            fleet.wait(secs(60));
+            assert!(!fleet.judge.is_member(fleet.name(2)));
+            assert!(holders.iter().all(Program::is_running));
+        });
+    }
 }

@@ -366,10 +366,49 @@ fn starved_member_without_a_disk_observes_while_three_others_remain() {
         assert!(!fleet.has_member(2) && holder.is_running());
         assert!(fleet.time_job(0) < secs(1));
 
-        // Two members without disks have no witness.
+        // It gets its vote back, so that the group can still do without its first member.
         fleet.stop(&[3]);
         fleet.wait(secs(15));
-        assert!(fleet.has_member(2));
+        fleet.kill(0);
+        fleet.lock(1, "afterwards");
+    });
+}
+
+#[test]
+fn starved_member_without_a_disk_becomes_the_witness() {
+    let setup =
+        Setup { storage: Storage::Memory, observers: 1, latency: millis(60), ..Setup::of(3) };
+
+    for (starved, failed) in [(0, 1), (2, 0), (2, 1)] {
+        on_fleet(setup, |fleet| {
+            let holder = fleet.hold(starved, "service");
+            fleet.starve(starved);
+            fleet.wait(REPLACEMENT);
+            assert!(!fleet.has_member(starved) && holder.is_running());
+            assert!(fleet.time_job(3) < secs(2));
+
+            let view = fleet.judge.newest_view();
+            fleet.wait(secs(60));
+            assert_eq!(fleet.judge.newest_view(), view);
+
+            fleet.kill(failed);
+            fleet.lock(3 - starved - failed, "afterwards");
+        });
+    }
+}
+
+/// It could not vote after a restart, so the first member has to get its deciding vote back.
+#[test]
+fn witness_without_a_disk_loses_its_vote_when_it_fails() {
+    on_fleet(Setup { storage: Storage::Memory, ..Setup::of(3) }, |fleet| {
+        fleet.starve(2);
+        fleet.wait(REPLACEMENT);
+        assert!(!fleet.has_member(2));
+
+        fleet.kill(2);
+        fleet.wait(secs(6));
+        fleet.kill(1);
+        fleet.lock(0, "afterwards");
     });
 }
 
@@ -391,9 +430,8 @@ fn single_pauses_cost_no_place() {
 fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
     let no_majority = [(Setup::of(3), &[1, 2][..]), (Setup::of(2), &[1][..])];
     let cannot_observe = (Setup { has_key: false, ..Setup::of(4) }, &[2][..]);
-    let no_witness = (Setup { storage: Storage::Memory, ..Setup::of(3) }, &[2][..]);
 
-    for (setup, starved) in no_majority.into_iter().chain([cannot_observe, no_witness]) {
+    for (setup, starved) in no_majority.into_iter().chain([cannot_observe]) {
         on_fleet(setup, |fleet| {
             let view = fleet.judge.newest_view();
             for at in starved {

@@ -37,6 +37,8 @@ impl MemberState {
             return;
         }
 
+        self.ending.renewers.add_owner(ballot);
+
         // The report names this instance (V6). The report for an own ballot stays here until `propose`.
         node.is_known |= usize::from(ballot.by) != self.me;
 

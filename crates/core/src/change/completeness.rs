@@ -65,7 +65,8 @@ impl ViewChange {
         self.node.completeness = completeness;
 
         if let Some(report) = self.role.member_mut().and_then(|it| it.ending.report.as_mut()) {
-            report.flags = Flags::new(report.leaves(), completeness);
+            let flags = Flags::new(report.leaves(), completeness);
+            report.flags = flags.renewed_ahead(report.has_renewed_ahead());
         }
     }
 

@@ -76,6 +76,7 @@ impl ViewChange {
             holds: self
                 .member()
                 .map_or_else(|| holds::stored_table(newest), |it| &it.attachment.table),
+            up: &node.links.trusted,
             places: &node.places,
             absent: &Absent::default(),
             suspects: Suspects::default(),

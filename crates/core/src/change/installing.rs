@@ -267,7 +267,8 @@ impl ViewChange {
         }
         member.ending.report = Some(Report {
             life: Some(node.config.life),
-            flags: Flags::new(false, node.completeness),
+            // The earlier instance may have renewed holds after its promise (L18).
+            flags: Flags::new(false, node.completeness).renewed_ahead(record.promised.is_some()),
             order,
             ceiling: member.ceiling,
             ..Report::default()

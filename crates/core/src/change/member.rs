@@ -96,6 +96,12 @@ impl MemberState {
         self.witness_set() & self.connectivity.recent()
     }
 
+    /// Whether the witness is out of reach, and could not vote after a restart (W7).
+    pub(super) fn has_lost_witness(&self, node: &Local) -> bool {
+        self.witness().is_some_and(|witness| !node.links.trusted.contains(&witness))
+            && self.absent.candidate(self.view()).is_none()
+    }
+
     /// The set with the witness, if the ballot of this member may need it. Otherwise it is spared the saves, which would
     /// delay a witness that is about to join, and block one with a slow disk.
     pub(super) fn asked_witness(&self, node: &Local) -> u64 {
@@ -246,11 +252,12 @@ impl MemberState {
             leavers: 0,
             unfit: 0,
             joiners: Vec::new(),
-            holds: &self.attachment.table,
+            holds: self.next_table(proposer),
             places: &node.places,
             absent: &self.absent,
             suspects: Suspects::default(),
             is_second_copy: self.is_second_copy,
+            up: &node.links.trusted,
         }
     }
 

@@ -12,12 +12,12 @@ use crate::{
     id::{InstanceId, NodeId},
     multicast::{Cut, ahead_max},
     mutation::RestartMutation,
-    roles::{Absent, Places, Plan, can_witness, lacks_log},
+    roles::{Absent, Places, Plan, can_witness, lacks_log, storage_of},
     tokenring::{self, Placement},
     view::positions::{all, contains, each, select, set_of},
     view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View, quorum::Quorum},
 };
-use alloc::vec::Vec;
+use alloc::{collections::BTreeSet, vec::Vec};
 use bytes::Bytes;
 
 /// A smaller gap to a rival is closed view by view, because there are only 128 epochs to skip.
@@ -67,6 +67,8 @@ pub(super) struct NextView<'a> {
     pub(super) suspects: Suspects,
     /// Whether the proposer is the second of two members, and has all data of the first.
     pub(super) is_second_copy: bool,
+    /// The nodes that the proposer reaches.
+    pub(super) up: &'a BTreeSet<NodeId>,
 }
 
 impl NextView<'_> {
@@ -213,12 +215,29 @@ impl NextView<'_> {
         let departed = departed.iter().map(|p| &old.members[*p]);
 
         let mut absent = self.places.next_absent(current, departed, (old, next));
-        if let Some(witness) = absent.candidate(next).map(|it| it.name.id())
+        let lasting = absent.candidate(next).map(|it| it.name.id());
+        if let Some(witness) = lasting.or_else(|| self.running_witness(&absent, next))
             && self.has_two_copies(next, witness)
         {
             absent.name_witness(witness);
         }
         absent
+    }
+
+    /// Returns a node that gives up its place as unfit, and can keep its vote without a disk (W7).
+    ///
+    /// It votes only until its instance ends. Suppose it stayed the witness after that. A and B would then both be
+    /// indispensable, whereas the tie rule lets A continue alone. So it counts only while it is up.
+    fn running_witness(&self, absent: &Absent, next: &View) -> Option<NodeId> {
+        let old = &self.installed.view;
+        let is_automatic = |member: &Member| storage_of(member.life).is_some();
+        if next.len() != 2 || !old.members.iter().chain(next.members.iter()).all(is_automatic) {
+            return None;
+        }
+
+        let present = self.absent.witness().map(|voter| voter.name.id());
+        let mut voters = each(self.unfit).map(|p| old.members[p].id).chain(present);
+        voters.find(|id| self.up.contains(id) && absent.find(*id).is_some())
     }
 
     /// Whether two of the three voters of the next view have all job records and values.

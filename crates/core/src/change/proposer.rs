@@ -71,11 +71,14 @@ impl MemberState {
 
         let Some(value) = self.choose(proposer, keep, node, cx) else { return };
         let holders = proposer.holders(self.view(), &value);
-        let purpose = Purpose::Propose { is_new: proposer.last_accepted(self.view()).is_none() };
+        let is_new = proposer.last_accepted(self.view()).is_none();
+        if is_new {
+            self.ending.renewers.add_survivors(&self.installed.view, &value.view);
+        }
 
         self.paxos.enter(Phase::Gathering);
         cx.set_timer(Timer::Patience, node.config.patience);
-        self.gather(purpose, value, holders, cx);
+        self.gather(Purpose::Propose { is_new }, value, holders, cx);
     }
 
     /// Chooses a value that may have been decided already (V3.1), or computes a new one from the

@@ -1,7 +1,7 @@
 //! The state of the view change: what a node always has, and what depends on its role.
 
 use super::{
-    attachment::Attachment,
+    attachment::{Attachment, Renewers},
     completeness::Completeness,
     connectivity::{Connectivity, Links},
     joiners::Joiners,
@@ -190,6 +190,8 @@ pub(super) struct Ending {
     pub(super) missing_since: Option<Time>,
     /// The report for every ballot (V2).
     pub(super) report: Option<Report>,
+    /// The members without which a renewal of holds does not count, now that this one is wedged (L18).
+    pub(super) renewers: Renewers,
     /// The decided value, once its messages are present. It is installed before the next input.
     pub(super) successor: Option<Box<Value>>,
 }

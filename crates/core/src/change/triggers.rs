@@ -132,7 +132,8 @@ impl MemberState {
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
     /// for earlier newcomers to catch up, and members do not leave the group to newcomers alone.
     fn needs_change(&self, keep: u64, node: &Local, now: Time) -> bool {
-        if self.is_wedged() || self.ending.is_due || keep != self.all() {
+        let has_lost_voter = keep != self.all() || self.has_lost_witness(node);
+        if self.is_wedged() || self.ending.is_due || has_lost_voter {
             return true;
         }
 

@@ -187,15 +187,23 @@ pub struct Report {
     pub ceiling: u64,
 }
 
-/// Two facts of a [`Report`]. They share a byte, because recordings store the fields of a report by position.
+/// Some facts of a [`Report`]. They share a byte, because recordings store the fields of a report by position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Flags(u8);
 
 impl Flags {
+    const RENEWED_AHEAD: u8 = 1 << 3;
+
     /// Combines the facts.
     pub fn new(leaves: bool, completeness: Completeness) -> Self {
         Self(u8::from(leaves) | (completeness as u8) << 1)
+    }
+
+    /// Adds whether the member [may have renewed holds ahead](Report::has_renewed_ahead).
+    #[must_use]
+    pub fn renewed_ahead(self, has_renewed: bool) -> Self {
+        if has_renewed { Self(self.0 | Self::RENEWED_AHEAD) } else { self }
     }
 }
 
@@ -207,11 +215,16 @@ impl Report {
 
     /// Whether the member has all confirmed values and job records (V17).
     pub fn completeness(&self) -> Completeness {
-        match self.flags.0 >> 1 {
+        match self.flags.0 >> 1 & 0b11 {
             0 => Completeness::Complete,
             1 => Completeness::Doubtful,
             _ => Completeness::Lacking,
         }
+    }
+
+    /// Whether the member may have renewed holds while it was wedged (L18).
+    pub fn has_renewed_ahead(&self) -> bool {
+        self.flags.0 & Flags::RENEWED_AHEAD != 0
     }
 }
 

@@ -11,7 +11,7 @@
 //! | lock, machine, note, who broke it | texts |
 //! | first fence, if there is one | 8 |
 //!
-//! A table has the word `hold`, an unused number (8), the number of holds (4), and each hold after its length (2).
+//! A table has the word `hold`, a number (8) that is 1 if the table is cautious (L18), the number of holds (4), and each hold after its length (2).
 
 use super::{
     hold::{Hold, HoldId, Note, State, Terms},
@@ -26,6 +26,10 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use core::time::Duration;
 
 const TABLE_MARK: &[u8] = b"hold";
+const CAUTIOUS: u64 = 1;
+
+/// Stands for the person who broke a hold in a cautious table.
+const MISSED_RENEWAL: &str = "the group, because one of its members has missed the renewals";
 
 /// The bytes of a hold in a table, without its texts.
 const FIXED_BYTES: usize = 2 + 4 * 8 + 2 * 2 + 1 + 4;
@@ -112,14 +116,30 @@ impl Hold {
 impl Table {
     /// Returns the stored form of this table. It is empty if there are no holds.
     pub(super) fn encode(&self) -> Bytes {
+        self.encode_as(0, Hold::encode)
+    }
+
+    /// Returns a stored form that ends no hold before its timers have run out once more (L18).
+    ///
+    /// A hold that is closed here may have been renewed elsewhere. It may also have ended, so it counts as broken.
+    pub(super) fn encode_cautiously(&self) -> Bytes {
+        let broken = State::Broken(MISSED_RENEWAL.parse().expect("the text is a valid note"));
+
+        self.encode_as(CAUTIOUS, |hold| match hold.state {
+            State::Closed => Hold { state: broken.clone(), ..hold.clone() }.encode(),
+            State::Held | State::Broken(_) => hold.encode(),
+        })
+    }
+
+    fn encode_as(&self, kind: u64, encode: impl Fn(&Hold) -> Vec<u8>) -> Bytes {
         if self.is_empty() {
             return Bytes::new();
         }
 
         let mut out = TABLE_MARK.to_vec();
-        out.put_u64_le(0);
+        out.put_u64_le(kind);
         out.put_u32_le(self.len() as u32);
-        for hold in self.holds().map(Hold::encode) {
+        for hold in self.holds().map(encode) {
             out.put_u16_le(hold.len() as u16);
             out.put_slice(&hold);
         }
@@ -129,7 +149,7 @@ impl Table {
     /// Reads a table from its stored form, if that is valid. Other data contains no holds.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let Some(mut bytes) = bytes.strip_prefix(TABLE_MARK) else { return Some(Self::default()) };
-        let _unused = bytes.try_get_u64_le().ok()?;
+        let _kind = bytes.try_get_u64_le().ok()?;
 
         let mut table = Self::default();
         for _ in 0..bytes.try_get_u32_le().ok()? {
@@ -138,6 +158,11 @@ impl Table {
         }
         Some(table)
     }
+}
+
+/// Returns whether a stored table comes from [`Table::encode_cautiously`].
+pub(super) fn is_cautious(bytes: &[u8]) -> bool {
+    bytes.strip_prefix(TABLE_MARK).is_some_and(|it| it.starts_with(&CAUTIOUS.to_le_bytes()))
 }
 
 /// Returns the data after the stored form of a table, without reading the holds.

@@ -85,6 +85,14 @@ impl Exchange {
         self.awaited == 0
     }
 
+    pub(super) fn has_replies_of(&self, positions: u64) -> bool {
+        self.awaited & positions == 0
+    }
+
+    pub(super) fn has_majority(&self, members: &Members) -> bool {
+        (members.all() & !self.awaited).count_ones() as usize >= members.view.majority()
+    }
+
     /// Counts a reply, and returns whether this exchange has waited for it.
     pub(super) fn on_reply(&mut self, from: usize, number: u64) -> bool {
         let is_awaited = number == self.number && contains(self.awaited, from);
@@ -106,7 +114,6 @@ impl Exchange {
 
     /// Returns whether all members have replied. Only a mutation is content with a majority.
     pub(super) fn is_complete(&self, members: &Members, by_majority: bool) -> bool {
-        let replies = (members.all() & !self.awaited).count_ones() as usize;
-        self.has_all_replies() || (by_majority && replies >= members.view.majority())
+        self.has_all_replies() || (by_majority && self.has_majority(members))
     }
 }

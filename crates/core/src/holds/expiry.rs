@@ -19,7 +19,8 @@ pub(super) struct Expiry {
     ends: BTreeMap<HoldId, End>,
     /// The holds by [`End::queued`].
     by_time: BTreeSet<(Time, HoldId)>,
-    /// The holds whose timers have started in full, because this member has missed their last renewal (L10).
+    /// The holds whose timers have started in full, because this member has missed their last renewal (L10). Such a timer
+    /// may be too short as well: the survivors can renew ahead after this member has begun their next view (L18).
     estimates: BTreeSet<HoldId>,
     /// When [`Timer::Expiry`] fires, if it is set.
     alarm: Option<Time>,
@@ -62,12 +63,16 @@ impl Expiry {
         }
     }
 
+    /// Returns the times that are left, without the estimates.
     pub(super) fn remaining(&self, now: Time) -> Vec<(HoldId, Duration)> {
-        self.ends().map(|(id, end)| (id, end.since(now))).collect()
+        self.ends()
+            .filter(|(id, _)| !self.is_estimate(*id))
+            .map(|(id, end)| (id, end.since(now)))
+            .collect()
     }
 
-    /// Lets other members shorten this timer, until it is set again.
-    pub(super) fn mark_as_estimate(&mut self, id: HoldId) {
+    /// Lets other members replace this timer, until it is set again.
+    fn mark_as_estimate(&mut self, id: HoldId) {
         self.estimates.insert(id);
     }
 
@@ -75,10 +80,13 @@ impl Expiry {
         !self.estimates.is_empty()
     }
 
-    pub(super) fn shorten_estimate(&mut self, id: HoldId, end: Time) {
-        if self.estimates.contains(&id) && Some(end) < self.end_of(id) {
+    pub(super) fn is_estimate(&self, id: HoldId) -> bool {
+        self.estimates.contains(&id)
+    }
+
+    pub(super) fn replace_estimate(&mut self, id: HoldId, end: Time) {
+        if self.is_estimate(id) {
             self.set(id, end);
-            self.mark_as_estimate(id);
         }
     }
 
@@ -97,10 +105,13 @@ impl Expiry {
         cx.set_timer(Timer::Expiry, first.since(cx.now()).max(Duration::from_nanos(1)));
     }
 
-    fn take_expired(&mut self, now: Time) -> Option<HoldId> {
+    /// Removes a timer that has run out, and returns its hold and whether it was an estimate.
+    fn take_expired(&mut self, now: Time) -> Option<(HoldId, bool)> {
         let (_, id) = self.first_if(|end| end <= now)?;
+        let is_estimate = self.is_estimate(id);
+
         self.remove(id);
-        Some(id)
+        Some((id, is_estimate))
     }
 
     /// Returns the first end if it `is_early` enough. Renewed holds in front of it move to their places.
@@ -142,6 +153,12 @@ impl Holds {
         self.expiry.set(id, now + span);
     }
 
+    /// Starts a full timer, which lasts until another member has reported its own (L10).
+    pub(super) fn estimate_timer(&mut self, id: HoldId, now: Time) {
+        self.restart_timer(id, now);
+        self.expiry.mark_as_estimate(id);
+    }
+
     pub(super) fn on_expiry(&mut self, now: Time) {
         self.expiry.alarm = None;
         // The table of a wedged member must not change. The next view sets the alarm again.
@@ -149,8 +166,12 @@ impl Holds {
             return;
         }
 
-        while let Some(id) = self.expiry.take_expired(now) {
-            self.close(id);
+        while let Some((id, is_estimate)) = self.expiry.take_expired(now) {
+            if is_estimate {
+                self.estimate_timer(id, now);
+            } else {
+                self.close(id);
+            }
         }
     }
 }
@@ -167,7 +188,7 @@ mod tests {
             expiry.set(HoldId(id), at(end));
         }
 
-        let expired = (0..60).filter_map(|now| Some((expiry.take_expired(at(now))?.0, now)));
+        let expired = (0..60).filter_map(|now| Some((expiry.take_expired(at(now))?.0.0, now)));
         assert_eq!(expired.collect::<Vec<_>>(), [(3, 15), (2, 20), (1, 40)]);
         expiry.check_invariants(0, false);
     }
@@ -181,13 +202,25 @@ mod tests {
         let mut expiry = Expiry::default();
         expiry.set(ID, at(100));
         expiry.mark_as_estimate(ID);
-        for end in [70, 50, 60] {
-            expiry.shorten_estimate(ID, at(end));
-        }
-        assert_eq!(expiry.end_of(ID), Some(at(50)));
 
         expiry.set(ID, at(110));
-        expiry.shorten_estimate(ID, at(40));
+        expiry.replace_estimate(ID, at(40));
         assert_eq!(expiry.end_of(ID), Some(at(110)));
+    }
+
+    #[test]
+    fn estimate_gives_way_to_any_answer_and_is_none_itself() {
+        const ID: HoldId = HoldId(1);
+        let at = Time::from_nanos;
+
+        for answer in [50, 150] {
+            let mut expiry = Expiry::default();
+            expiry.set(ID, at(100));
+            expiry.mark_as_estimate(ID);
+            assert_eq!(expiry.remaining(at(0)), []);
+
+            expiry.replace_estimate(ID, at(answer));
+            assert_eq!(expiry.remaining(at(0)), [(ID, Duration::from_nanos(answer))]);
+        }
     }
 }

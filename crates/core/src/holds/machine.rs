@@ -38,6 +38,8 @@ pub struct Holds {
     pub(super) disk: Option<Disk>,
     pub(super) requests: Requests,
     pub(super) renewals: Renewals,
+    /// The positions that this member names in a renewal ahead, while it can take part in one (L18).
+    pub(super) renewers: Option<u64>,
     /// The question of a newcomer for the remaining times (L10).
     pub(super) timer_exchange: Option<Exchange>,
     /// By position: the number of the last exchange whose changes were applied in this view.
@@ -76,6 +78,8 @@ pub(crate) enum Notice {
     NotHeld { lock: LockName, ticket: Ticket },
     /// [`Holds::attachment`] has changed.
     FinalTable,
+    /// This member has restarted timers while it was wedged (L18).
+    RenewedAhead,
 }
 
 impl Role {
@@ -174,6 +178,7 @@ impl Holds {
             disk: None,
             requests: Requests::default(),
             renewals: Renewals::default(),
+            renewers: None,
             timer_exchange: None,
             applied: Vec::new(),
             returns: BTreeMap::new(),
@@ -228,6 +233,11 @@ impl Holds {
         }
     }
 
+    /// Returns the view, if this member can renew holds. A wedged one may do so ahead of the next view (L18).
+    fn renewing(&self) -> Option<&Members> {
+        self.open().or_else(|| self.renewers.and(self.role.members()))
+    }
+
     pub(super) fn next_exchange(&mut self) -> u64 {
         self.last_exchange += 1;
         self.last_exchange
@@ -250,7 +260,14 @@ impl Holds {
             self.advance_requests(&members, cx);
             self.advance_renewals(&members, cx);
             self.save(cx);
-            self.set_timers(cx);
+            self.expiry.set_alarm(cx);
+            self.keep_ticking(cx);
+        } else if !self.renewals.is_idle() {
+            if let Some(members) = self.renewing().cloned() {
+                self.advance_renewals(&members, cx);
+            }
+            // The ticks also notice when this member can renew ahead.
+            self.keep_ticking(cx);
         }
 
         if cx.checks_invariants() && self.mutation.is_none() {
@@ -258,9 +275,7 @@ impl Holds {
         }
     }
 
-    fn set_timers(&mut self, cx: &mut Cx<'_>) {
-        self.expiry.set_alarm(cx);
-
+    fn keep_ticking(&mut self, cx: &mut Cx<'_>) {
         let has_work = self.requests.batch.is_some()
             || !self.renewals.is_idle()
             || self.timer_exchange.is_some();
@@ -338,18 +353,25 @@ impl Holds {
         match message.body {
             Body::AskTable => self.on_ask_table(from, members, cx),
             Body::Table { table, is_complete } => self.on_table(from, &table, is_complete),
+            body @ (Body::RenewAhead { .. } | Body::RenewedAhead { .. }) => {
+                self.on_exchange_message(from, body, cx);
+            }
             body if self.open().is_some() => self.on_exchange_message(from, body, cx),
             // L8: the next view would miss the change.
             _ => {}
         }
     }
 
-    fn on_exchange_message(&mut self, from: usize, body: Body, cx: &mut Cx<'_>) {
+    pub(super) fn on_exchange_message(&mut self, from: usize, body: Body, cx: &mut Cx<'_>) {
         match body {
             Body::Changes { number, changes } => self.on_changes(from, number, &changes, cx),
             reply @ Body::Changed { .. } => self.on_changed(from, reply),
             Body::Renew { number, ids } => self.on_renew(from, number, &ids, cx),
             Body::Renewed { number, refused } => self.renewals.on_renewed(from, number, &refused),
+            Body::RenewAhead { number, ids } => self.on_renew_ahead(from, number, &ids, cx),
+            Body::RenewedAhead { number, refused, needed } => {
+                self.renewals.on_renewed_ahead(from, number, &refused, needed);
+            }
             Body::AskTimers { number } => self.on_ask_timers(from, number, cx),
             Body::Timers { number, left } => self.on_timers(from, number, &left, cx.now()),
             Body::AskTable | Body::Table { .. } => {}
@@ -358,15 +380,16 @@ impl Holds {
 
     fn on_tick(&mut self, cx: &mut Cx<'_>) {
         self.is_ticking = false;
-        let Some(members) = self.open().cloned() else { return };
+        let Some(members) = self.renewing().cloned() else { return };
+        let is_open = self.open().is_some();
 
-        if let Some(batch) = &mut self.requests.batch {
+        if let Some(batch) = self.requests.batch.as_mut().filter(|_| is_open) {
             batch.exchange.on_tick(&members, cx);
         }
         if let Some(batch) = &mut self.renewals.batch {
             batch.exchange.on_tick(&members, cx);
         }
-        if let Some(exchange) = &mut self.timer_exchange {
+        if let Some(exchange) = self.timer_exchange.as_mut().filter(|_| is_open) {
             exchange.on_tick(&members, cx);
         }
     }

@@ -36,6 +36,10 @@ pub enum Mutation {
     ReturnsClosed,
     /// L10: a newcomer does not ask for the remaining times.
     KeepsFullTimers,
+    /// L18: a renewal ahead needs only a majority, whichever members its replies name.
+    IgnoresNamedMembers,
+    /// L18: a later value does not learn of renewals ahead.
+    ForgetsRenewalsAhead,
 }
 
 impl Mutation {
@@ -57,5 +61,7 @@ impl Mutation {
         Self::TrustsOwnDisk,
         Self::ReturnsClosed,
         Self::KeepsFullTimers,
+        Self::IgnoresNamedMembers,
+        Self::ForgetsRenewalsAhead,
     ];
 }

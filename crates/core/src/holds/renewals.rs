@@ -38,6 +38,8 @@ pub(super) struct Batch {
     requests: BTreeMap<Ticket, Vec<HoldId>>,
     /// The holds that no member has refused so far.
     accepted: BTreeSet<HoldId>,
+    /// For a renewal ahead, the members that the replies have named (L18).
+    needed: Option<u64>,
 }
 
 impl Renewals {
@@ -53,14 +55,14 @@ impl Renewals {
         }
     }
 
-    /// Lets the requests of an exchange that cannot complete wait for the next view.
-    pub(super) fn end_view(&mut self) {
+    /// Lets the requests of an exchange that cannot complete wait for the next one.
+    pub(super) fn interrupt(&mut self) {
         for (ticket, ids) in self.batch.take().into_iter().flat_map(|batch| batch.requests) {
             self.push(ticket, ids);
         }
     }
 
-    /// Drops all requests, and returns their tickets. Call [`Self::end_view`] first.
+    /// Drops all requests, and returns their tickets. Call [`Self::interrupt`] first.
     pub(super) fn clear(&mut self) -> impl Iterator<Item = Ticket> + use<> {
         mem::take(self).waiting.into_keys()
     }
@@ -72,6 +74,20 @@ impl Renewals {
             for id in refused {
                 batch.accepted.remove(id);
             }
+        }
+    }
+
+    pub(super) fn on_renewed_ahead(
+        &mut self,
+        from: usize,
+        number: u64,
+        refused: &[HoldId],
+        named: u64,
+    ) {
+        // A member names ever more positions, so those of an earlier exchange still apply.
+        if let Some(needed) = self.batch.as_mut().and_then(|batch| batch.needed.as_mut()) {
+            *needed |= named;
+            self.on_renewed(from, number, refused);
         }
     }
 
@@ -94,17 +110,22 @@ impl Holds {
 
     /// Restarts the timers for the member at `from`, which may be this one. A late copy only delays an expiry.
     pub(super) fn on_renew(&mut self, from: usize, number: u64, ids: &[HoldId], cx: &mut Cx<'_>) {
+        let refused = self.restart_timers(ids, cx.now());
+        self.reply(from, Body::Renewed { number, refused }, cx);
+    }
+
+    /// Restarts the timers of these holds, and returns those whose deadlines must not be extended.
+    pub(super) fn restart_timers(&mut self, ids: &[HoldId], now: Time) -> Vec<HoldId> {
         let mut refused = Vec::new();
         for id in ids {
             if self.can_last_longer(*id) {
-                self.restart_timer(*id, cx.now());
+                self.restart_timer(*id, now);
             }
             if !self.is_renewable(*id) {
                 refused.push(*id);
             }
         }
-
-        self.reply(from, Body::Renewed { number, refused }, cx);
+        refused
     }
 
     /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
@@ -136,10 +157,14 @@ impl Holds {
         accepted.retain(|id| self.is_renewable(*id));
 
         let number = self.next_exchange();
-        let exchange =
-            Exchange::begin(number, Body::Renew { number, ids: ids.clone() }, members, cx);
-        self.renewals.batch = Some(Batch { exchange, requests, accepted });
-        self.on_renew(members.me, number, &ids, cx);
+        let is_ahead = self.open().is_none();
+        let body =
+            if is_ahead { Body::RenewAhead { number, ids } } else { Body::Renew { number, ids } };
+
+        let exchange = Exchange::begin(number, body.clone(), members, cx);
+        self.renewals.batch =
+            Some(Batch { exchange, requests, accepted, needed: is_ahead.then_some(0) });
+        self.on_exchange_message(members.me, body, cx);
     }
 
     fn finish_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
@@ -147,7 +172,10 @@ impl Holds {
         // and B were enough, the holder would extend its deadline while C's timer runs on. C would
         // then close and end the hold before that deadline.
         let by_majority = self.omits(Mutation::RenewedByMajority);
-        let is_complete = |batch: &mut Batch| batch.exchange.is_complete(members, by_majority);
+        let is_complete = |Batch { exchange, needed, .. }: &mut Batch| match needed {
+            Some(needed) => exchange.has_majority(members) && exchange.has_replies_of(*needed),
+            None => exchange.is_complete(members, by_majority),
+        };
         let Some(batch) = self.renewals.batch.take_if(is_complete) else { return };
 
         for (ticket, ids) in batch.requests {

@@ -22,7 +22,9 @@ impl Holds {
         // each began a full timer and kept it, no timer would ever run out.
         let can_ask = others != 0 && !self.omits(Mutation::KeepsFullTimers);
 
-        if can_ask && self.expiry.has_estimates() {
+        if !can_ask {
+            self.expiry.confirm_estimates();
+        } else if self.expiry.has_estimates() {
             let number = self.next_exchange();
             let question = Body::AskTimers { number };
             self.timer_exchange = Some(Exchange::among(others, number, question, members, cx));
@@ -34,9 +36,10 @@ impl Holds {
         self.reply(from, Body::Timers { number, left }, cx);
     }
 
-    /// Shortens the estimates to the timers of another member of this view.
+    /// Replaces the estimates with the timers of another member of this view.
     ///
-    /// Those cover all renewals of earlier views. A renewal of this view needs this member, too, and replaces the estimate
+    /// Those cover all renewals of earlier views, because a member does not report its own estimates.
+    /// A renewal of this view needs this member, too, and replaces the estimate
     /// whether it arrives before this answer or after it.
     ///
     /// The time gets no further margin, or it would grow with each restart. A timer is long enough for the fastest
@@ -54,7 +57,7 @@ impl Holds {
         }
 
         for (id, span) in left {
-            self.expiry.shorten_estimate(*id, now + *span);
+            self.expiry.replace_estimate(*id, now + *span);
         }
         if exchange.has_all_replies() {
             self.timer_exchange = None;

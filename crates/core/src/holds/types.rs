@@ -80,6 +80,22 @@ pub enum Body {
         /// For each hold, the time until the sender closes it.
         left: Vec<(HoldId, Duration)>,
     },
+    /// Like [`Body::Renew`], among wedged members (L18).
+    RenewAhead {
+        /// The number of the exchange.
+        number: u64,
+        /// The holds.
+        ids: Vec<HoldId>,
+    },
+    /// Confirms a renewal ahead.
+    RenewedAhead {
+        /// The number of the exchange.
+        number: u64,
+        /// The holds that cannot be renewed at the member.
+        refused: Vec<HoldId>,
+        /// The positions that have to reply as well.
+        needed: u64,
+    },
 }
 
 /// A change of the table.

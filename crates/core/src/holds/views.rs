@@ -1,10 +1,11 @@
-//! Carries the holds from one view to the next (L8 to L10, L13).
+//! Carries the holds from one view to the next (L8 to L10, L13, L18).
 //!
 //! The proposer of a view adds its table to the decided value, after the history of the branch. It has taken part in
 //! every complete exchange, so its table replaces all others.
 
 use super::{
     disk::{Disk, Saved},
+    encoding::is_cautious,
     exchange::Members,
     hold::{HoldId, State},
     machine::{Cx, Holds, Notice, Role, answer},
@@ -71,11 +72,17 @@ impl Holds {
             table = Table::default();
         }
 
+        // Any survivor may have missed renewals ahead of another value (L18).
+        let has_missed_renewals = joins || is_cautious(Branch::additions(later));
+
         self.end_view();
         self.applied = vec![0; members.view.len()];
         self.role = Role::Member { members: members.clone(), is_wedged: false };
         self.replace_table(table, joins, cx.now());
-        self.continue_closing(joins);
+        if has_missed_renewals && !joins {
+            self.restart_all_timers(cx.now());
+        }
+        self.continue_closing(has_missed_renewals);
         self.ask_for_timers(&members, cx);
 
         self.advance(cx);
@@ -85,6 +92,7 @@ impl Holds {
     pub(crate) fn wedge(&mut self) {
         if let Role::Member { is_wedged, .. } = &mut self.role {
             *is_wedged = true;
+            self.renewals.interrupt();
         }
     }
 
@@ -118,7 +126,11 @@ impl Holds {
     /// Returns the table for the next view, if this node is wedged or has restarted.
     pub(crate) fn attachment(&self) -> Option<Attachment> {
         let (table, missing) = self.final_table()?;
-        Some(Attachment { table: table.encode(), missing })
+        Some(Attachment {
+            table: table.encode(),
+            cautious_table: table.encode_cautiously(),
+            missing,
+        })
     }
 
     /// Asks the members at these positions for their tables, or only one of them (L13).
@@ -187,7 +199,7 @@ impl Holds {
     fn end_view(&mut self) {
         self.is_stalled = false;
         self.requests.end_view();
-        self.renewals.end_view();
+        self.renewals.interrupt();
         self.timer_exchange = None;
 
         if let Some(disk) = &mut self.disk {
@@ -217,7 +229,9 @@ impl Holds {
         }
 
         let ids = self.table.holds().map(|hold| hold.id);
-        let unwatched: Vec<HoldId> = ids.filter(|id| joins || !before.contains(*id)).collect();
+        let is_unwatched =
+            |id: &HoldId| joins || !before.contains(*id) || self.expiry.is_estimate(*id);
+        let unwatched: Vec<HoldId> = ids.filter(is_unwatched).collect();
         for id in unwatched {
             // Suppose the holder renews just before C joins. The table has no times, so C has to
             // assume that a whole ttl is left. With a shorter timer, C would close the hold before
@@ -225,17 +239,22 @@ impl Holds {
             if joins && self.omits(Mutation::NewcomerExpires) {
                 self.expiry.set(id, now);
             } else {
-                self.restart_timer(id, now);
-                self.expiry.mark_as_estimate(id);
+                self.estimate_timer(id, now);
             }
         }
     }
 
-    /// Closes the holds that the view before has not ended. A survivor has missed no renewal, so its reasons to close
-    /// a hold still apply.
-    fn continue_closing(&mut self, joins: bool) {
+    fn restart_all_timers(&mut self, now: Time) {
+        for id in self.table.holds().map(|hold| hold.id).collect::<Vec<_>>() {
+            self.restart_timer(id, now);
+        }
+    }
+
+    /// Closes the holds that the view before has not ended. The own reasons to close a hold still apply, unless this
+    /// member may have missed a renewal.
+    fn continue_closing(&mut self, has_missed_renewals: bool) {
         let mut closing = mem::take(&mut self.requests.closing);
-        if joins {
+        if has_missed_renewals {
             closing.clear();
         }
 

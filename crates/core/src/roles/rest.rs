@@ -78,7 +78,7 @@ impl Rest {
         &self,
         me: NodeId,
         own: Handicap,
-        staying: &[Voter],
+        (plan, staying): (&Plan, &[Voter]),
         would_report: impl Fn(NodeId) -> bool,
         now: Time,
     ) -> bool {
@@ -95,7 +95,8 @@ impl Rest {
 
         // Suppose A stops, and C, the witness, stalls through the ballot that would admit it (W4). B would be left alone,
         // and its failure would stop the group for as long as C rests.
-        let are_enough = own.cause != Cause::Stalls || bear_failure(staying.iter());
+        let gets_witness = |it: &Voter| plan.absent.has_witness || can_witness(it.instance);
+        let are_enough = own.cause != Cause::Stalls || bear_failure(staying.iter(), gets_witness);
         !staying.is_empty() && are_enough && 2 * no_better < known.len().max(1)
     }
 
@@ -118,14 +119,18 @@ impl Rest {
         let is_fit = |it: &&Voter| it.name != *me && self.reported(it.name.id(), now).is_none();
         let fit: Vec<&Voter> = staying.iter().filter(is_fit).collect();
 
-        2 * fit.len() > plan.voters.len() && bear_failure(fit.into_iter())
+        // The member would stay on as their witness, even without a disk (W7).
+        2 * fit.len() > plan.voters.len() && bear_failure(fit.into_iter(), Voter::is_automatic)
     }
 }
 
 /// Whether these members continue after the failure of any one of them. Two need a witness for that.
-fn bear_failure<'a>(mut members: impl ExactSizeIterator<Item = &'a Voter>) -> bool {
+fn bear_failure<'a>(
+    mut members: impl ExactSizeIterator<Item = &'a Voter>,
+    gets_witness: impl Fn(&Voter) -> bool,
+) -> bool {
     let count = members.len();
-    count >= SIZE_MIN || (count == 2 && members.all(|it| can_witness(it.instance)))
+    count >= SIZE_MIN || (count == 2 && members.all(gets_witness))
 }
 
 impl From<Handicap> for Message {
@@ -210,7 +215,14 @@ mod tests {
     fn observer_compares_itself_with_the_members_that_it_hears() {
         let helps = |stalling: &[usize], linked: usize| {
             let is_linked = |id| (0..linked).any(|member| name(member).id() == id);
-            with_stalls(stalling).helps(name(7).id(), STALLS, &voters(7), is_linked, Time::ZERO)
+            let plan = Plan::new(1, 1, 1, Some(7), voters(7));
+            with_stalls(stalling).helps(
+                name(7).id(),
+                STALLS,
+                (&plan, &plan.voters),
+                is_linked,
+                Time::ZERO,
+            )
         };
 
         assert!(helps(&[], 0) && helps(&[], 1) && helps(&[0], 7));

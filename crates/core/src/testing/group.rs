@@ -59,6 +59,8 @@ pub(crate) struct Group<P: Protocol> {
     pub(crate) mutation: Option<Mutation>,
     /// Messages from the first to the second node are lost.
     pub(crate) cut: BTreeSet<(usize, usize)>,
+    /// Whether a message is lost on every link.
+    pub(crate) loses: fn(&P::Message) -> bool,
     /// The number of sent messages.
     pub(crate) sent: u64,
     /// The last record of each node.
@@ -77,6 +79,7 @@ impl<P: Protocol> Group<P> {
             faults: Faults::NONE,
             mutation: None,
             cut: BTreeSet::new(),
+            loses: |_| false,
             sent: 0,
             records: BTreeMap::new(),
             logs: Default::default(),
@@ -218,7 +221,7 @@ impl<P: Protocol> Group<P> {
         assert_ne!(from, to, "a node does not send to itself");
         self.sent += 1;
 
-        let is_cut = self.cut.contains(&(from, to));
+        let is_cut = self.cut.contains(&(from, to)) || (self.loses)(message);
         let copies = if is_cut { 0 } else { self.faults.copies(self.scheduler.dice(100)) };
         for _ in 0..copies {
             let after = MS + self.scheduler.span(20 * MS);

@@ -799,7 +799,7 @@ pub struct MessageId {
 pub struct Holds {
     #[prost(uint64, tag = "1")]
     pub view: u64,
-    #[prost(oneof = "holds::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "holds::Body", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub body: ::core::option::Option<holds::Body>,
 }
 /// Nested message and enum types in `Holds`.
@@ -826,6 +826,11 @@ pub mod holds {
         AskTimers(u64),
         #[prost(message, tag = "9")]
         Timers(super::HoldTimers),
+        /// Restarts the timers of these holds while the view ends.
+        #[prost(message, tag = "10")]
+        RenewAhead(super::HoldIds),
+        #[prost(message, tag = "11")]
+        RenewedAhead(super::RenewedAhead),
     }
 }
 /// Changes for the table of each member, in order. A message with an unknown change is skipped as a whole.
@@ -888,6 +893,17 @@ pub struct HoldIds {
     pub number: u64,
     #[prost(fixed64, repeated, tag = "2")]
     pub ids: ::prost::alloc::vec::Vec<u64>,
+}
+/// Confirms a renewal while the view ends, except for these holds.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenewedAhead {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub refused: ::prost::alloc::vec::Vec<u64>,
+    /// A bit for each position that has to reply as well.
+    #[prost(fixed64, tag = "3")]
+    pub needed: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HoldTimers {
@@ -1600,6 +1616,9 @@ pub struct Report {
     pub ceiling: u64,
     #[prost(enumeration = "Completeness", tag = "6")]
     pub completeness: i32,
+    /// Whether this member may have renewed holds since its first promise.
+    #[prost(bool, tag = "7")]
+    pub renewed_ahead: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderReport {

@@ -40,6 +40,12 @@ pub(super) fn from_holds(message: &Message) -> v1::Holds {
             let (ids, left_ns) = left.iter().map(|(id, span)| (id.0, nanos(span))).unzip();
             Wire::Timers(v1::HoldTimers { number, ids, left_ns })
         }
+        Body::RenewAhead { number, ref ids } => {
+            Wire::RenewAhead(v1::HoldIds { number, ids: from_ids(ids) })
+        }
+        Body::RenewedAhead { number, ref refused, needed } => {
+            Wire::RenewedAhead(v1::RenewedAhead { number, refused: from_ids(refused), needed })
+        }
         _ => unreachable!("the core has the same version, so all its messages are listed"),
     };
 
@@ -63,6 +69,12 @@ pub(super) fn to_holds(holds: v1::Holds) -> IfKnown<Message> {
         Wire::Renew(v1::HoldIds { number, ids }) => Body::Renew { number, ids: to_ids(ids)? },
         Wire::Renewed(v1::HoldIds { number, ids }) => {
             Body::Renewed { number, refused: to_ids(ids)? }
+        }
+        Wire::RenewAhead(v1::HoldIds { number, ids }) => {
+            Body::RenewAhead { number, ids: to_ids(ids)? }
+        }
+        Wire::RenewedAhead(v1::RenewedAhead { number, refused, needed }) => {
+            Body::RenewedAhead { number, refused: to_ids(refused)?, needed }
         }
         Wire::AskTable(v1::Empty {}) => Body::AskTable,
         Wire::Table(v1::HoldTable { table, is_complete }) => {

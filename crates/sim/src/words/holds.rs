@@ -49,6 +49,12 @@ pub(super) fn message(message: &Message) -> String {
         Body::Changed { number, refused, .. } => format!("hold-changed #{number}{}", but(refused)),
         Body::Renew { number, ids } => format!("hold-renew #{number}: {}", holds(ids)),
         Body::Renewed { number, refused } => format!("hold-renewed #{number}{}", but(refused)),
+        Body::RenewAhead { number, ids } => {
+            format!("hold-renew-ahead #{number}: {}", holds(ids))
+        }
+        Body::RenewedAhead { number, refused, .. } => {
+            format!("hold-renewed-ahead #{number}{}", but(refused))
+        }
         Body::AskTimers { number } => format!("ask-timers #{number}"),
         Body::Timers { number, left } => {
             let timers = left.iter().map(|(id, span)| format!("{} {span:?}", hold(*id)));

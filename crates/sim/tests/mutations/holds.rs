@@ -18,8 +18,8 @@ const RANDOM: [(Mutation, &str); 7] = [
     (Mutation::NewcomerExpires, "hold_exclusion"),
 ];
 
-/// The others need a rare coincidence. `stack/tests/holds/rules.rs` in the core has a script for each.
-const SCRIPTED: [Mutation; 9] = [
+/// The others need a rare coincidence. `stack/tests/holds` in the core has a script for each.
+const SCRIPTED: [Mutation; 11] = [
     Mutation::TakenWithoutGuard,
     Mutation::ChangedByMajority,
     Mutation::RenewedByMajority,
@@ -29,6 +29,8 @@ const SCRIPTED: [Mutation; 9] = [
     Mutation::RepliesBeforeSave,
     Mutation::TrustsOwnDisk,
     Mutation::ReturnsClosed,
+    Mutation::IgnoresNamedMembers,
+    Mutation::ForgetsRenewalsAhead,
 ];
 
 /// Returns whether any run with holds violates the property after this change.

@@ -33,9 +33,10 @@ impl Roles {
         let me = self.me.name.id();
         let would_report = |member| self.spreading.is_linked(member);
         let helps = |own| {
-            let staying = self.plan().map(|plan| self.spreading.leavers.staying(plan));
-            staying
-                .is_none_or(|staying| self.rest.helps(me, own, &staying.voters, would_report, now))
+            self.plan().is_none_or(|plan| {
+                let staying = self.spreading.leavers.staying(plan).voters;
+                self.rest.helps(me, own, (plan, &staying), would_report, now)
+            })
         };
 
         self.rest.is_active = handicap.filter(|it| self.heeds(it.cause)).is_some_and(helps);

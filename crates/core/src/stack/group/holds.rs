@@ -57,6 +57,7 @@ impl Group {
         cx: &mut Cx<'_>,
         step: impl FnOnce(&mut Holds, &mut Context<'_, Holds>),
     ) {
+        self.holds.machine.set_renewers(self.change.machine.renewers());
         self.holds.step(cx, step);
 
         if let Some(lock) = &mut self.lock {
@@ -95,6 +96,7 @@ impl Group {
                 cx.emit(tokenring::Event::Refused { lock, ticket, reason }.into());
             }
             Notice::FinalTable => self.attach_holds(cx),
+            Notice::RenewedAhead => self.change.machine.note_renewal_ahead(),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Holds, together with the lock and the view change.
 //!
-//! `rules` leaves out single rules. `requests` has the remaining behaviour.
+//! `rules` leaves out single rules, and `ahead` those of L18. `requests` has the remaining behaviour.
 
+mod ahead;
 mod requests;
 mod rules;
 

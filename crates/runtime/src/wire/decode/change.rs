@@ -190,7 +190,8 @@ fn to_placed(token: &v1::PlacedToken, members: usize) -> Checked<Placed> {
 fn to_report(report: v1::Report) -> Checked<Report> {
     Ok(Report {
         life: report.life.map(|id| to_instance(&id)).transpose()?,
-        flags: Flags::new(report.leaves, to_completeness(report.completeness)),
+        flags: Flags::new(report.leaves, to_completeness(report.completeness))
+            .renewed_ahead(report.renewed_ahead),
         order: report.order.map(to_order_report).transpose()?,
         lock: report.lock.map(to_lock_report).transpose()?,
         ceiling: report.ceiling,

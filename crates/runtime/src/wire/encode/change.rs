@@ -127,6 +127,7 @@ fn from_report(report: &Report) -> v1::Report {
         life: report.life.map(from_instance),
         leaves: report.leaves(),
         completeness: from_completeness(report.completeness()),
+        renewed_ahead: report.has_renewed_ahead(),
         order: report.order.as_ref().map(from_order_report),
         lock: report.lock.as_ref().map(from_lock_report),
         ceiling: report.ceiling,

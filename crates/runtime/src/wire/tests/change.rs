@@ -113,7 +113,8 @@ impl Random {
         let lock = self.maybe(Self::lock_report);
 
         let completeness = crate::wire::to_completeness(i32::try_from(self.below(3)).unwrap());
-        let flags = roundelay_core::change::Flags::new(self.flag(), completeness);
+        let flags = roundelay_core::change::Flags::new(self.flag(), completeness)
+            .renewed_ahead(self.flag());
         Report { life: instance, flags, order, lock, ceiling: self.number() }
     }
 

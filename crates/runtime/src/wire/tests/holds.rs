@@ -16,7 +16,7 @@ use v1::{hold_change::Kind as WireChange, holds::Body as WireBody};
 impl Random {
     pub(super) fn holds(&mut self) -> HoldsMessage {
         let [view, number, holds] = self.numbers();
-        let body = match self.below(8) {
+        let body = match self.below(10) {
             0 => Body::Changes { number, changes: self.list(0..=6, Self::hold_change) },
             1 => Body::Changed { number, refused: self.hold_ids(), has_disk: self.flag(), holds },
             2 => Body::Renew { number, ids: self.hold_ids() },
@@ -28,6 +28,8 @@ impl Random {
                     self.hold_ids().into_iter().map(|id| (id, Duration::from_nanos(self.number())));
                 Body::Timers { number, left: left.collect() }
             }
+            7 => Body::RenewAhead { number, ids: self.hold_ids() },
+            8 => Body::RenewedAhead { number, refused: self.hold_ids(), needed: self.number() },
             _ => Body::Table { table: self.payload(), is_complete: self.flag() },
         };
 

@@ -10,7 +10,7 @@ use crate::{
 const MINUTE: Duration = Duration::from_mins(1);
 
 #[track_caller]
-fn needs(mutation: Mutation, does_harm: impl Fn(Option<Mutation>) -> bool) {
+pub(super) fn needs(mutation: Mutation, does_harm: impl Fn(Option<Mutation>) -> bool) {
     assert!(!does_harm(None), "the script does harm with all rules");
     assert!(does_harm(Some(mutation)), "the script does no harm without the rule");
 }
