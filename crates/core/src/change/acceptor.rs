@@ -37,7 +37,11 @@ impl MemberState {
             return;
         }
 
+        // The owner learns of earlier renewals ahead, and later ones need its reply (L18).
         self.ending.renewers.add_owner(ballot);
+        if let Some(report) = &mut self.ending.report {
+            report.flags = report.flags.renewed_ahead(self.ending.renewers.has_replied);
+        }
 
         // The report names this instance (V6). The report for an own ballot stays here until `propose`.
         node.is_known |= usize::from(ballot.by) != self.me;

@@ -28,6 +28,8 @@ pub(super) struct Renewers {
     positions: u64,
     /// Whether this member has computed a value whose view could end without its survivors.
     are_too_few: bool,
+    /// Whether this member has replied to such a renewal.
+    pub(super) has_replied: bool,
 }
 
 impl Renewers {
@@ -71,14 +73,14 @@ impl ViewChange {
         let is_collecting =
             member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting);
 
-        let Renewers { positions, are_too_few } = member.ending.renewers;
+        let Renewers { positions, are_too_few, .. } = member.ending.renewers;
         (has_promised && !is_collecting && !are_too_few).then_some(positions)
     }
 
     /// Notes for all later values that this member has renewed holds ahead (L18).
     pub(crate) fn note_renewal_ahead(&mut self) {
-        if let Some(report) = self.role.member_mut().and_then(|it| it.ending.report.as_mut()) {
-            report.flags = report.flags.renewed_ahead(true);
+        if let Some(member) = self.role.member_mut() {
+            member.ending.renewers.has_replied = true;
         }
     }
 
@@ -95,8 +97,12 @@ impl MemberState {
         // Suppose A and B renew a hold for A's value, while C is cut off. A fails, and B and C decide another value.
         // C's timer has run out, so C would end the hold before its deadline. But every quorum has a member like B. It
         // has either renewed before its promise, or has named the owner, which has then renewed as well (L18).
-        let promised = proposer.reports(self.view()).into_iter().flatten();
-        if promised.chain(&self.ending.report).any(Report::has_renewed_ahead) {
+        let mut reports = proposer.reports(self.view()).into_iter().flatten();
+        let has_renewed =
+            self.ending.renewers.has_replied || reports.any(Report::has_renewed_ahead);
+
+        // A recovery has no quorum that could tell.
+        if has_renewed || self.ending.forcing.is_some() {
             &self.attachment.cautious_table
         } else {
             &self.attachment.table

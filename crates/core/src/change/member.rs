@@ -99,6 +99,7 @@ impl MemberState {
     /// Whether the witness is out of reach, and could not vote after a restart (W7).
     pub(super) fn has_lost_witness(&self, node: &Local) -> bool {
         self.witness().is_some_and(|witness| !node.links.trusted.contains(&witness))
+            && self.heard_witness() == 0
             && self.absent.candidate(self.view()).is_none()
     }
 

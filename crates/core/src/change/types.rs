@@ -222,7 +222,7 @@ impl Report {
         }
     }
 
-    /// Whether the member may have renewed holds while it was wedged (L18).
+    /// Whether the member may have renewed holds ahead before its last promise (L18).
     pub fn has_renewed_ahead(&self) -> bool {
         self.flags.0 & Flags::RENEWED_AHEAD != 0
     }

@@ -119,15 +119,18 @@ impl Table {
         self.encode_as(0, Hold::encode)
     }
 
-    /// Returns a stored form that ends no hold before its timers have run out once more (L18).
+    /// Returns a stored form that ends no hold before the deadline of a renewal ahead (L18).
     ///
     /// A hold that is closed here may have been renewed elsewhere. It may also have ended, so it counts as broken.
     pub(super) fn encode_cautiously(&self) -> Bytes {
         let broken = State::Broken(MISSED_RENEWAL.parse().expect("the text is a valid note"));
 
-        self.encode_as(CAUTIOUS, |hold| match hold.state {
-            State::Closed => Hold { state: broken.clone(), ..hold.clone() }.encode(),
-            State::Held | State::Broken(_) => hold.encode(),
+        self.encode_as(CAUTIOUS, |hold| {
+            if hold.state == State::Closed && hold.renews_ahead() {
+                Hold { state: broken.clone(), ..hold.clone() }.encode()
+            } else {
+                hold.encode()
+            }
         })
     }
 

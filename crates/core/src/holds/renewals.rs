@@ -146,18 +146,21 @@ impl Holds {
     }
 
     fn begin_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
-        let requests = mem::take(&mut self.renewals.waiting);
-        self.renewals.size = 0;
+        let is_ahead = self.open().is_none();
+        let requests = self.take_requests(is_ahead);
+        if requests.is_empty() {
+            return;
+        }
         self.renewals.not_before = cx.now() + TICK;
 
         let wanted = requests.values().flatten().copied();
+        let wanted = wanted.filter(|id| !is_ahead || self.renews_ahead(*id));
         let mut accepted: BTreeSet<HoldId> =
             wanted.filter(|id| self.can_last_longer(*id)).collect();
         let ids: Vec<HoldId> = accepted.iter().copied().collect();
         accepted.retain(|id| self.is_renewable(*id));
 
         let number = self.next_exchange();
-        let is_ahead = self.open().is_none();
         let body =
             if is_ahead { Body::RenewAhead { number, ids } } else { Body::Renew { number, ids } };
 
@@ -165,6 +168,22 @@ impl Holds {
         self.renewals.batch =
             Some(Batch { exchange, requests, accepted, needed: is_ahead.then_some(0) });
         self.on_exchange_message(members.me, body, cx);
+    }
+
+    /// Takes the requests for the next exchange. Those without a hold that is renewed ahead wait for the next view. An
+    /// empty one would otherwise tell its client that the table of this member is current.
+    fn take_requests(&mut self, is_ahead: bool) -> BTreeMap<Ticket, Vec<HoldId>> {
+        let mut requests = mem::take(&mut self.renewals.waiting);
+        self.renewals.size = 0;
+
+        if is_ahead {
+            let waits =
+                |_: &Ticket, ids: &mut Vec<HoldId>| !ids.iter().any(|id| self.renews_ahead(*id));
+            for (ticket, ids) in requests.extract_if(.., waits).collect::<Vec<_>>() {
+                self.renewals.push(ticket, ids);
+            }
+        }
+        requests
     }
 
     fn finish_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {

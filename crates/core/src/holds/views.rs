@@ -72,17 +72,14 @@ impl Holds {
             table = Table::default();
         }
 
-        // Any survivor may have missed renewals ahead of another value (L18).
-        let has_missed_renewals = joins || is_cautious(Branch::additions(later));
-
         self.end_view();
         self.applied = vec![0; members.view.len()];
         self.role = Role::Member { members: members.clone(), is_wedged: false };
         self.replace_table(table, joins, cx.now());
-        if has_missed_renewals && !joins {
-            self.restart_all_timers(cx.now());
+        if !joins && is_cautious(Branch::additions(later)) {
+            self.allow_for_missed_renewals(cx.now());
         }
-        self.continue_closing(has_missed_renewals);
+        self.continue_closing(joins);
         self.ask_for_timers(&members, cx);
 
         self.advance(cx);
@@ -244,17 +241,11 @@ impl Holds {
         }
     }
 
-    fn restart_all_timers(&mut self, now: Time) {
-        for id in self.table.holds().map(|hold| hold.id).collect::<Vec<_>>() {
-            self.restart_timer(id, now);
-        }
-    }
-
-    /// Closes the holds that the view before has not ended. The own reasons to close a hold still apply, unless this
-    /// member may have missed a renewal.
-    fn continue_closing(&mut self, has_missed_renewals: bool) {
+    /// Closes the holds that the view before has not ended. A survivor has missed no renewal, so its reasons to close
+    /// a hold still apply.
+    fn continue_closing(&mut self, joins: bool) {
         let mut closing = mem::take(&mut self.requests.closing);
-        if has_missed_renewals {
+        if joins {
             closing.clear();
         }
 

@@ -116,3 +116,20 @@ fn newcomer_closes_no_hold_by_its_own_estimate() {
     fleet.run(2000 * MS);
     assert_eq!(fleet.state(2, hold), None);
 }
+
+/// An empty request asks whether the table is current, and a long time to live needs no renewal ahead.
+#[test]
+fn other_requests_wait_for_the_next_view() {
+    let mut fleet = Fleet::new(3, None);
+    let hold = fleet.hold(0, Duration::from_hours(1));
+    begin_endless_change(&mut fleet);
+
+    let tickets =
+        [vec![], vec![hold]].map(|ids| fleet.send(0, |ticket| Ask::Renew { ticket, ids }));
+    fleet.run(MOMENT);
+    assert!(tickets.iter().all(|ticket| fleet.answer(*ticket).is_none()));
+
+    fleet.group.loses = |_| false;
+    fleet.run(1000 * MS);
+    assert!(tickets.iter().all(|ticket| fleet.answer(*ticket).is_some()));
+}
