@@ -7,7 +7,7 @@ use roundelay_core::{
     protocol::Input,
     stack,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The total order contains only messages that were sent and not refused. Messages of one instance
 /// appear once and in their original order, across all views. The sender learns the position of
@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Integrity {
     sent: BTreeMap<Instance, Vec<Sent>>,
-    /// The last delivered position.
-    last: u64,
+    /// The positions that any member has delivered. A paused one may fill a gap that the others have skipped.
+    delivered: BTreeSet<u64>,
 }
 
 /// A message that an application has sent.
@@ -63,15 +63,14 @@ impl Integrity {
     fn on_delivered(&mut self, delivery: &Delivery, views: &Views) -> Checked {
         let Delivery { position, sender, incarnation, payload, .. } = delivery;
         // Another member has delivered it at the same position before.
-        if *position <= self.last {
+        if !self.delivered.insert(*position) {
             return Ok(());
         }
-        self.last = *position;
         let Some(who) = views.admitted((*sender, *incarnation)) else {
             return Err(format!("{delivery:?} comes from an unknown member"));
         };
         let sent = self.sent.entry(who).or_default();
-        let last = sent.iter().rposition(|sent| sent.position.is_some());
+        let last = sent.iter().rposition(|sent| sent.position.is_some_and(|it| it < *position));
         for at in last.map_or(0, |last| last + 1)..sent.len() {
             let refused = sent[at].refused;
             match refused {
@@ -226,6 +225,14 @@ mod tests {
         two.allows(&third).allows(&next);
         // This does not hold if the sender knows the position of the second, and the third is lost.
         two.allows(&third).allows(&[(1, sent(2, 2))]).rejects(&next, "comes before");
+    }
+
+    #[test]
+    fn late_delivery_of_a_skipped_position_counts() {
+        let unknown = start().allows(&[(1, refused(1, Refusal::Unknown))]);
+        let skipped = unknown.allows(&[(1, sends(2, "y")), ordered(2, "y")]);
+        skipped.allows(&[ordered(1, "x"), (1, sent(1, 1))]);
+        skipped.rejects(&[ordered(1, "z")], "comes before");
     }
 
     #[test]
