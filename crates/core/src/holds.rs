@@ -14,6 +14,7 @@
 //! | `machine`, `exchange` | the state of a member, its inputs, and the wait for all replies |
 //! | `requests`, `changes` | takes, releases and breaks: at the member that is asked, and at every member |
 //! | `renewals`, `expiry` | renewals, and the timers that they restart |
+//! | `ahead` | the renewals of wedged members |
 //! | `disk` | the saves that replies wait for |
 //! | `views`, `timers` | carry the table from one view to the next, and the remaining times to a newcomer |
 

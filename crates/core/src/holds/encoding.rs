@@ -11,7 +11,8 @@
 //! | lock, machine, note, who broke it | texts |
 //! | first fence, if there is one | 8 |
 //!
-//! A table has the word `hold`, a number (8) that is 1 if the table is cautious (L18), the number of holds (4), and each hold after its length (2).
+//! A table has the word `hold`, a number (8) that is 1 if the table is cautious (L18), the number of holds (4), and
+//! each hold after its length (2).
 
 use super::{
     hold::{Hold, HoldId, Note, State, Terms},

@@ -38,9 +38,8 @@ impl Holds {
 
     /// Replaces the estimates with the timers of another member of this view.
     ///
-    /// Those cover all renewals of earlier views, because a member does not report its own estimates.
-    /// A renewal of this view needs this member, too, and replaces the estimate
-    /// whether it arrives before this answer or after it.
+    /// Those cover all renewals of earlier views, because a member does not report its own estimates. A renewal of this
+    /// view needs this member, too, and replaces the estimate whether it arrives before this answer or after it.
     ///
     /// The time gets no further margin, or it would grow with each restart. A timer is long enough for the fastest
     /// clock (L5), so it is also long enough if several clocks measure its parts one after the other.
