@@ -70,6 +70,8 @@ pub(crate) enum Verdict {
 pub(crate) struct Fitness {
     /// The duration of the last test. None without a disk, and zero before the first result.
     last: Option<Duration>,
+    /// The same with the stalls that fell into it. Other members wait this long for a save.
+    last_with_stalls: Duration,
     /// The reason why that test has failed.
     failure: Option<Cause>,
     /// Whether it has ended since the last heartbeat.
@@ -96,13 +98,16 @@ impl Handicap {
     pub(crate) const CANNOT_SAVE: Self = Self { cause: Cause::CannotSave, delay: Duration::ZERO };
     pub(crate) const FULL_DISK: Self = Self { cause: Cause::FullDisk, delay: Duration::ZERO };
 
-    /// Whether a machine with the other handicap is about as bad a member, or worse.
+    /// Whether a machine with the other handicap is about as bad a member, or worse. The margin lets equal machines match
+    /// although their measurements vary, so it only applies to the same cause.
     pub(crate) fn is_matched_by(self, other: Self) -> bool {
         let fails = |cause| matches!(cause, Cause::CannotSave | Cause::FullDisk);
         if fails(self.cause) {
             return fails(other.cause);
         }
-        other.delay > self.delay / 2
+
+        let least = if other.cause == self.cause { self.delay / 2 } else { self.delay };
+        other.delay >= least
     }
 }
 
@@ -133,6 +138,8 @@ impl Fitness {
         failure: Option<Cause>,
         now: Time,
     ) -> Option<Event> {
+        self.last_with_stalls = took;
+
         let stalled = self.running.take().map_or(Duration::ZERO, |test| test.stalled);
         let took = took.saturating_sub(stalled);
 
@@ -194,7 +201,8 @@ impl Fitness {
 
         let sync = self.last.filter(|took| *took > QUICK);
         let disk = sync.map(|delay| Handicap { cause: Cause::SlowDisk, delay });
-        let stall = self.stalls.recent(now).map(|delay| Handicap { cause: Cause::Stalls, delay });
+        let wait = self.slow_save(now).or(self.stalls.recent(now));
+        let stall = wait.map(|delay| Handicap { cause: Cause::Stalls, delay });
         let failure = self.failure.map(|_| Handicap::CANNOT_SAVE);
 
         [disk, stall, failure].into_iter().flatten().max_by_key(|handicap| handicap.delay)
@@ -240,6 +248,17 @@ impl Fitness {
         let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled));
         self.last.max(running).unwrap_or_default()
     }
+
+    /// The time that a save takes beside frequent stalls, if that is much longer than one stall.
+    ///
+    /// Suppose a process runs for a tenth of the time, and its disk needs 6 s. Without the stalls, its test lasts 0.6 s. It
+    /// would join members that only stall, and each exchange of holds would then outlast their time to live.
+    fn slow_save(&self, now: Time) -> Option<Duration> {
+        let running = self.running.map_or(Duration::ZERO, |test| now.since(test.began));
+        let took = self.last_with_stalls.max(running);
+
+        (self.stalls.are_frequent(now) && took >= self.stalls.last() + SLOW).then_some(took)
+    }
 }
 
 // The rest.
@@ -261,6 +280,12 @@ impl Fitness {
     /// Returns the reason for the present rest, with its last measurement.
     pub(crate) fn if_resting(&self, now: Time) -> Option<Handicap> {
         let cause = self.rest?;
+        if cause == Cause::Stalls
+            && let Some(delay) = self.slow_save(now)
+        {
+            return Some(Handicap { cause: Cause::SlowDisk, delay });
+        }
+
         let delay = match cause {
             Cause::SlowDisk => self.sync_time(now),
             Cause::CannotSave | Cause::FullDisk => Duration::ZERO,

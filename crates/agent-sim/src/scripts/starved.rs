@@ -447,6 +447,49 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
 }
 
 #[test]
+fn slow_disk_stays_out_of_a_group_that_only_stalls() {
+    for (delay, is_starved) in [(secs(6), true), (secs(4), false)] {
+        on_fleet(Setup::of(4), |fleet| {
+            fleet.stop(&[3]);
+            fleet.starve(1);
+            fleet.starve(2);
+            fleet.wait(secs(10));
+
+            fleet.slow_down_disk(3, delay);
+            if is_starved {
+                fleet.starve(3);
+            }
+            fleet.start(3);
+            fleet.wait(secs(60));
+
+            assert!(!fleet.has_member(3), "starved: {is_starved}");
+            fleet.lock(0, "afterwards");
+        });
+    }
+}
+
+#[test]
+fn starved_machine_with_a_slow_disk_returns_to_its_equals() {
+    on_fleet(Setup::of(4), |fleet| {
+        fleet.stop(&[3]);
+        for at in 0..4 {
+            fleet.starve(at);
+            fleet.slow_down_disk(at, secs(6));
+        }
+        fleet.start(3);
+
+        // The members test their disks only while a write is waiting.
+        let _writer = fleet.spawn(0, async {
+            let client = connect().await;
+            for round in 0..20 {
+                drop(client.set("motd", round.to_string()).await);
+            }
+        });
+        assert!(fleet.run_until(secs(120), |fleet| fleet.has_member(3)));
+    });
+}
+
+#[test]
 fn stalls_that_do_not_count_do_not_hide_a_slow_disk() {
     on_fleet(Setup { has_key: false, ..Setup::of(4) }, |fleet| {
         // A process that runs for most of the time can still measure its disk.
