@@ -71,7 +71,7 @@ def test_number_and_version_are_those_of_the_agent(other: str) -> None:
 
     headers = dict(call.initial_metadata())
     assert headers["roundelay-protocol"] == str(protocol.PROTOCOL)
-    assert headers["roundelay-version"] == protocol.VERSION
+    assert headers["roundelay-version"] == roundelay.__version__
 
 
 def test_each_call_states_the_number(fake: FakeAgent) -> None:

@@ -76,6 +76,16 @@ def test_snippets_of_the_manual_run() -> None:
     assert re.search(r"web 2.1 is out\nconfig v7\nbackup \d+ is complete", output)
 
 
+def test_snippets_of_the_manual_pass_mypy(tmp_path: Path) -> None:
+    snippets = re.findall("```python\n(.*?)```", (ROOT / "docs/python.md").read_text(), re.DOTALL)
+    # A reader copies one snippet, so each has its own variables.
+    for number, snippet in enumerate(snippets):
+        imports = "import asyncio\nimport roundelay\nfrom roundelay import aio\n"
+        (tmp_path / f"snippet{number}.py").write_text(imports + snippet)
+
+    run(sys.executable, "-m", "mypy", "--strict", ".", cwd=tmp_path, MYPYPATH=SOURCE)
+
+
 def test_sample_completes_its_work(sample: Command, other: str) -> None:
     with roundelay.subscribe("backups", agent=other) as rumors:
         assert run(*sample, "2", PYTHONPATH=SOURCE).count("saved part") == 2

@@ -49,9 +49,12 @@ from ._errors import (
 )
 from ._group import Member
 from ._holds import Hold, Holder
+from ._io.protocol import VERSION
 from ._jobs import Job, NotDue, Run
 from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
+
+__version__ = VERSION
 
 # `set` is public, too. In this list, `import *` would replace the built-in type with it.
 __all__ = [

@@ -13,13 +13,14 @@ from ._errors import LockLost, StreamClosed
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import GreenletInterrupter, Interrupter, protected
+from ._interrupt_thread import ThreadInterrupter, is_worker, shielded
 from ._io import threads
 from ._io.runners import run
 from ._jobs import Job, Run
 from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
-from ._session import Session, log_loss
+from ._session import Session
 from ._streams.feed import Feed
 from ._streams.inbox import T
 from ._streams.order import Order
@@ -51,8 +52,8 @@ def lock(
 ) -> AbstractContextManager[Lock]:
     """Holds a lock during a `with` block. Locks are not reentrant.
 
-    If the lock is lost, a block in the main thread is interrupted as if by Ctrl-C. Python cannot interrupt
-    other threads: use `on_lost` or `Lock.check` there. In any case, the `with` statement raises `LockLost`.
+    If the lock is lost, the block is interrupted as if by Ctrl-C, and the `with` statement raises `LockLost`.
+    Outside of the main thread, a blocking call ends first.
 
     Args:
         timeout: Seconds after which `LockBusy` is raised. With 0, the call does not wait for another holder.
@@ -395,7 +396,7 @@ class _LockContextManager:
     def __init__(self, session: Session, on_lost: Callable[[LockLost], object] | None) -> None:
         self._session = session
         self._on_lost = on_lost
-        self._interrupter = GreenletInterrupter() if threads.gevent() else Interrupter()
+        self.interrupter = GreenletInterrupter() if threads.gevent() else Interrupter()
         self._callback: threads.Callback[LockLost] | None = None
 
     def __enter__(self) -> Lock:
@@ -412,27 +413,28 @@ class _LockContextManager:
         except BaseException as error:
             self._unwatch()
             session.close()
-            if error is self._interrupter.exception:
+            if self.interrupter.has_raised(error):
                 raise LockLost(*error.args) from None
             raise
         return held
 
     @protected
     def _watch(self) -> None:
-        is_interruptible = threads.gevent() or threading.current_thread() is threading.main_thread()
-        if self._on_lost or not is_interruptible:
-            self._callback = threads.Callback(self._on_lost or log_loss)
-        else:
-            self._interrupter.arm()
-            self._callback = threads.Callback(self._interrupter.fire)
+        if not self._on_lost:
+            if is_worker():
+                self.interrupter = ThreadInterrupter()
+            self.interrupter.arm()
+
+        self._callback = threads.Callback(self._on_lost or self.interrupter.fire)
         self._session.watch(self._callback)
 
     @protected
     def _unwatch(self) -> None:
-        self._interrupter.disarm()
+        self.interrupter.disarm()
         if self._callback:
             self._callback.close()
 
+    @shielded
     @protected
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         session = self._session
@@ -451,5 +453,5 @@ class _LockContextManager:
             raise
 
         loss = session.outcome(error)
-        if loss and (error is None or session.has_succeeded() or error is self._interrupter.exception):
+        if loss and (error is None or session.has_succeeded() or self.interrupter.has_raised(error)):
             raise loss from error

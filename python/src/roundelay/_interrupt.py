@@ -38,6 +38,11 @@ def protected(function: _F) -> _F:
     return function
 
 
+def is_protected(frame: FrameType | None) -> bool:
+    """Whether this frame or one of its callers runs a protected function."""
+    return any(caller.f_code in _protected for caller, _ in traceback.walk_stack(frame))
+
+
 class Interrupter:
     """Raises `exception` in the main thread, until it is disarmed."""
 
@@ -54,6 +59,9 @@ class Interrupter:
     def disarm(self) -> None:
         if self in _armed:
             _armed.remove(self)
+
+    def has_raised(self, error: BaseException | None) -> bool:
+        return error is self.exception
 
     def fire(self, error: LockLost) -> None:
         """Interrupts the main thread from another one."""
@@ -93,7 +101,7 @@ class GreenletInterrupter(Interrupter):
 
 
 def _on_signal(_number: int, frame: FrameType | None) -> None:
-    if any(caller.f_code in _protected for caller, _ in traceback.walk_stack(frame)):
+    if is_protected(frame):
         return
     for depth, interrupter in enumerate(_armed):
         if interrupter.due <= time.monotonic():

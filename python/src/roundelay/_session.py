@@ -251,7 +251,3 @@ class Session(Notifier):
     def _warn(self, warning: str) -> None:
         self._warnings.append(warning)
         self.notify()
-
-
-def log_loss(error: LockLost) -> None:
-    _log.warning("%s; its thread cannot be interrupted, and has to call check()", error)

@@ -32,6 +32,8 @@ def start(name: str, work: Callable[[], object]) -> None:
         raise RuntimeError("the interpreter is shutting down")
     if (patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("thread"):
         raise RuntimeError("locks, streams and aio do not work under eventlet; use gevent or threads")
+    if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
+        raise RuntimeError("locks, streams and aio need a thread; start uWSGI with --enable-threads")
 
     if gevent():
         _start_new_thread(work, ())
