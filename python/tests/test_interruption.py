@@ -1,11 +1,14 @@
 """A lost lock interrupts its block in any thread, and nothing outside of that block."""
 
+import logging
+import queue
 import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from types import SimpleNamespace
 
 import pytest
 
@@ -70,12 +73,14 @@ def test_loss_ends_the_block_of_a_worker(lock: Callable[[str], AbstractContextMa
 
 
 def test_loss_ends_the_block_of_an_exit_stack(topic: str) -> None:
-    def take(stack: ExitStack) -> None:
-        stack.enter_context(roundelay.lock(topic))
+    service = SimpleNamespace()
+
+    def take() -> None:
+        service.stack.enter_context(roundelay.lock(topic))
 
     def work() -> None:
-        with ExitStack() as stack:
-            take(stack)
+        with ExitStack() as service.stack:
+            take()
             lose(topic)
 
     with pytest.raises(roundelay.LockLost):
@@ -132,6 +137,64 @@ def test_blocking_call_that_fails_leaves_no_interruption_behind(topic: str, is_n
 
     in_thread(work)
     assert_free(inner)
+
+
+def test_lock_is_released_if_the_interruption_hits_its_wrapper(topic: str) -> None:
+    def work() -> None:
+        silent, other_end = socket.socketpair()
+        silent.settimeout(3)
+        with suppress(KeyboardInterrupt, TimeoutError), silent, other_end, ExitStack() as stack:
+            stack.enter_context(roundelay.lock(topic))
+            threading.Timer(0.3, roundelay.break_lock, [topic]).start()
+            silent.recv(1)
+
+    in_thread(work)
+    assert_free(topic)
+
+
+def test_interruption_leaves_no_mutex_locked(topic: str) -> None:
+    shared = queue.Queue()
+    handler = logging.Handler()
+    handler.emit = id
+
+    def step() -> None:
+        shared.put(None)
+        shared.get()
+        handler.handle(logging.makeLogRecord({}))
+
+    def work() -> None:
+        with suppress(roundelay.LockLost), roundelay.lock(topic):
+            threading.Timer(0.05, roundelay.break_lock, [topic]).start()
+            while True:
+                step()
+
+    for _ in range(20):
+        in_thread(work)
+        for mutex in (shared.mutex, handler.lock):
+            assert mutex.acquire(timeout=1)
+            mutex.release()
+
+
+def test_statement_that_has_ended_is_no_part_of_the_block(topic: str) -> None:
+    def rows() -> Iterator[None]:
+        with roundelay.lock(topic):
+            yield
+
+    @contextmanager
+    def opened() -> Iterator[Iterator[None]]:
+        generator = rows()
+        next(generator)
+        yield generator
+
+    def work() -> None:
+        with opened() as generator:
+            pass
+        roundelay.break_lock(topic)
+        spin(1.5)
+        with pytest.raises(roundelay.LockLost):
+            next(generator)
+
+    in_thread(work)
 
 
 def test_pool_goes_on_while_the_block_is_suspended(topic: str, caplog: pytest.LogCaptureFixture) -> None:

@@ -422,7 +422,7 @@ class _LockContextManager:
     def _watch(self) -> None:
         if not self._on_lost:
             if is_worker():
-                self.interrupter = ThreadInterrupter()
+                self.interrupter = ThreadInterrupter(self._session.close)
             self.interrupter.arm()
 
         self._callback = threads.Callback(self._on_lost or self.interrupter.fire)

@@ -6,19 +6,38 @@ instruction. The thread cannot refuse that exception, so this module has to keep
 
 import ctypes
 import logging
+import math
 import sys
 import threading
 import time
 from collections.abc import Callable, Generator
-from contextlib import ExitStack
+from contextlib import suppress
 from functools import partial
-from opcode import opname
+from itertools import dropwhile
 from types import FrameType, MethodType
 from typing import Any, ClassVar, Protocol, TypeVar, cast
 
 from ._errors import LockLost
+from ._extent import Extent, stack_of
 from ._interrupt import REPEAT, RETRY, Interrupted, Interrupter, is_protected, protected
 from ._io import threads
+
+#: An exception in a function with such a name would leave a mutex locked, as in `queue` and `logging`.
+_BRACKETS = frozenset(
+    [
+        "__enter__",
+        "__exit__",
+        "acquire",
+        "release",
+        "_acquireLock",
+        "_releaseLock",
+        "_acquire_restore",
+        "_release_save",
+    ]
+)
+#: Seconds after which a block that cannot be reached is reported. Until then, it may just be ending.
+_WARNING_DELAY = 0.1
+_OUT_OF_REACH = "its block has yielded or has no `with` statement, so it cannot be interrupted: call check()"
 
 _F = TypeVar("_F", bound=Callable[..., object])
 _log = logging.getLogger("roundelay")
@@ -43,25 +62,29 @@ class _InThread(Interrupted):
 
 
 class ThreadInterrupter(Interrupter):
-    """Raises an exception in the thread that has armed it, whenever that runs the block."""
+    """Raises an exception in the thread that creates it, whenever that runs the block.
 
-    def __init__(self) -> None:
+    The exception can hit a wrapper of the lock before that has called `__exit__`. `on_escape` stands in then.
+    """
+
+    def __init__(self, on_escape: Callable[[], object]) -> None:
         super().__init__()
+        self._on_escape = on_escape
         #: Zero while disarmed. The call that interrupts reads it, so no thread can run between the two.
         self._target = ctypes.c_ulong()
-        self._block: list[FrameType] = []
+        self._extent: Extent | None = None
         self._nested = _armed.interrupters
 
     def arm(self) -> None:
-        self._block = _frames_of_block()
+        self._extent = Extent()
         self._nested.append(self)
         self._target.value = threading.get_ident()
 
     @protected
     def disarm(self) -> None:
         self._target.value = 0
-        self._block = []
-        if self in self._nested:
+        self._extent = None
+        with suppress(ValueError):
             self._nested.remove(self)
 
     def has_raised(self, error: BaseException | None) -> bool:
@@ -71,37 +94,40 @@ class ThreadInterrupter(Interrupter):
         self.exception.args = error.args
         exception = type(Interrupted.__name__, (_InThread,), {"interrupter": self})
         self.due = 0
-        has_warned = False
+        has_interrupted = False
+        warn_at = time.monotonic() + _WARNING_DELAY
 
-        while self._target.value:
-            if self.due <= time.monotonic() and not self._interrupt(exception) and not has_warned:
-                has_warned = True
-                _log.warning("%s; its block is suspended, so it cannot be interrupted: call check()", error)
+        while self._target.value and (extent := self._extent):
+            stack = self._stack()
+            if extent.runs_in(stack):
+                has_interrupted |= self.due <= time.monotonic() and self._interrupt(exception, stack)
+            elif has_interrupted and extent.has_ended(stack) and self._target.value:
+                self.disarm()
+                self._on_escape()
+            elif not has_interrupted and warn_at <= time.monotonic() and self._target.value:
+                warn_at = math.inf
+                _log.warning("%s; %s", error, _OUT_OF_REACH)
             time.sleep(RETRY)
 
-    def _interrupt(self, exception: type) -> bool:
-        """Returns False if the thread is doing something other than the block."""
-        top = sys._current_frames().get(self._target.value)
-        frames = _stack(top)
-
-        if not self._runs_in(frames):
-            return not self._target.value
-        if is_protected(top):
-            return True
-
+    def _interrupt(self, exception: type, stack: list[FrameType]) -> bool:
+        """Returns False if this is a bad moment."""
         # Inner blocks end, too. Their exceptions must not replace this one.
-        is_inner = False
-        for other in self._nested.copy():
-            if is_inner and other._runs_in(frames):
-                other._target.value = 0
-            is_inner |= other is self
+        later = list(dropwhile(lambda other: other is not self, self._nested.copy()))[1:]
+        inner = [other for other in later if (extent := other._extent) and extent.runs_in(stack)]
+        interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
 
+        # The thread may have run while the bytecode was read.
+        if self._stack() != stack or is_protected(stack[0]) or stack[0].f_code.co_name in _BRACKETS:
+            return False
+
+        for other in inner:
+            other._target.value = 0
         self.due = time.monotonic() + REPEAT
-        ctypes.pythonapi.PyThreadState_SetAsyncExc(self._target, ctypes.py_object(exception))
+        interrupt(self._target, ctypes.py_object(exception))
         return True
 
-    def _runs_in(self, frames: list[FrameType]) -> bool:
-        return any(frame in self._block for frame in frames)
+    def _stack(self) -> list[FrameType]:
+        return stack_of(sys._current_frames().get(self._target.value))
 
 
 class _Manager(Protocol):
@@ -151,32 +177,3 @@ class _Shielded:
 def is_worker() -> bool:
     """Whether the caller is neither the main thread nor a greenlet."""
     return not threads.gevent() and threading.current_thread() is not threading.main_thread()
-
-
-def _frames_of_block() -> list[FrameType]:
-    """Returns the frames that run the block which begins now.
-
-    Being in the same thread is not enough: a generator may yield within the block, and a web framework may
-    return the thread to its pool. A wrapper of the lock adds a `with` statement or an `ExitStack` further up.
-    """
-    frames = _stack(sys._getframe())
-    stacks = [frame.f_locals["self"] for frame in frames if frame.f_code is ExitStack.enter_context.__code__]
-
-    def has_stack(frame: FrameType) -> bool:
-        return any(value is stack for stack in stacks for value in frame.f_locals.values())
-
-    return [frame for frame in frames if _enters_with(frame) or has_stack(frame)]
-
-
-def _enters_with(frame: FrameType) -> bool:
-    code = frame.f_code.co_code
-    # From Python 3.14 on, the statement loads `__enter__`, and calls it with the next instruction.
-    return opname[code[frame.f_lasti]] == "BEFORE_WITH" or opname[code[frame.f_lasti - 2]] == "LOAD_SPECIAL"
-
-
-def _stack(frame: FrameType | None) -> list[FrameType]:
-    frames = []
-    while frame:
-        frames.append(frame)
-        frame = frame.f_back
-    return frames
