@@ -368,7 +368,7 @@ impl Fleet {
     }
 
     pub(crate) fn slow_down_disk(&mut self, at: usize, delay: Duration) {
-        self.impair(at, "slow disk", Impairment::SlowDisk);
+        self.impair(at, &format!("slow disk, {delay:.1?}"), Impairment::SlowDisk);
         self.hosts[at].machine.disk().delay = delay;
     }
 

@@ -23,6 +23,8 @@ const PROBATION_MIN: Duration = Duration::from_secs(10);
 const PROBATION_MAX: Duration = Duration::from_mins(10);
 /// An observer that wins a place tests its disk first, unless its last result is younger than this.
 const RESULT_LIFETIME: Duration = Duration::from_secs(1);
+/// A slow save beside stalls counts for this long. The next test may be quicker by chance, and end with the first stall.
+const SLOW_SAVE_LIFETIME: Duration = Duration::from_secs(20);
 
 /// The reason why a node is unfit to vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,8 +72,6 @@ pub(crate) enum Verdict {
 pub(crate) struct Fitness {
     /// The duration of the last test. None without a disk, and zero before the first result.
     last: Option<Duration>,
-    /// The same with the stalls that fell into it. Other members wait this long for a save.
-    last_with_stalls: Duration,
     /// The reason why that test has failed.
     failure: Option<Cause>,
     /// Whether it has ended since the last heartbeat.
@@ -79,6 +79,8 @@ pub(crate) struct Fitness {
     tested_at: Time,
     running: Option<Test>,
     stalls: Stalls,
+    /// The last test that has outlasted a stall by [`SLOW`]: its whole duration, and its end.
+    outlasting: Option<(Duration, Time)>,
     /// The reason for the present rest.
     rest: Option<Cause>,
     /// The earliest end of the present rest, or the end of the last one.
@@ -90,8 +92,21 @@ pub(crate) struct Fitness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Test {
     began: Time,
-    /// The total length of the stalls since then, which does not count against the disk.
-    stalled: Duration,
+    /// The two longest stalls since then, the shorter one first.
+    stalls: [Duration; 2],
+}
+
+impl Test {
+    fn add_stall(&mut self, took: Duration) {
+        self.stalls[0] = self.stalls[0].max(took);
+        self.stalls.sort_unstable();
+    }
+
+    /// The time that does not count against the disk. One stall can delay the write, and one its result. The disk keeps
+    /// working during all others.
+    fn stalled(self) -> Duration {
+        self.stalls[0].saturating_add(self.stalls[1])
+    }
 }
 
 impl Handicap {
@@ -127,7 +142,7 @@ impl Fitness {
             return None;
         }
 
-        self.running = Some(Test { began: now, stalled: Duration::ZERO });
+        self.running = Some(Test { began: now, stalls: [Duration::ZERO; 2] });
         Some(Event::TestWanted)
     }
 
@@ -138,9 +153,11 @@ impl Fitness {
         failure: Option<Cause>,
         now: Time,
     ) -> Option<Event> {
-        self.last_with_stalls = took;
+        if self.outlasts_stall(took, now) {
+            self.outlasting = Some((took, now));
+        }
 
-        let stalled = self.running.take().map_or(Duration::ZERO, |test| test.stalled);
+        let stalled = self.running.take().map_or(Duration::ZERO, Test::stalled);
         let took = took.saturating_sub(stalled);
 
         self.last = Some(took);
@@ -166,7 +183,7 @@ impl Fitness {
         }
 
         if let Some(test) = &mut self.running {
-            test.stalled = test.stalled.saturating_add(took);
+            test.add_stall(took);
         }
         self.prolong_rest(now);
         self.stalls.add(took, now).then_some(Event::Stalling)
@@ -199,9 +216,10 @@ impl Fitness {
             return Some(Handicap::FULL_DISK);
         }
 
-        let sync = self.last.filter(|took| *took > QUICK);
+        let slow_save = self.slow_save(now);
+        let sync = self.last.filter(|took| *took > QUICK).map(|took| slow_save.unwrap_or(took));
         let disk = sync.map(|delay| Handicap { cause: Cause::SlowDisk, delay });
-        let wait = self.slow_save(now).or(self.stalls.recent(now));
+        let wait = slow_save.filter(|_| self.stalls.are_frequent(now)).or(self.stalls.recent(now));
         let stall = wait.map(|delay| Handicap { cause: Cause::Stalls, delay });
         let failure = self.failure.map(|_| Handicap::CANNOT_SAVE);
 
@@ -245,19 +263,23 @@ impl Fitness {
 
     /// The duration of the last test, or of the running one if that is longer.
     fn sync_time(&self, now: Time) -> Duration {
-        let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled));
+        let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled()));
         self.last.max(running).unwrap_or_default()
     }
 
-    /// The time that a save takes beside frequent stalls, if that is much longer than one stall.
+    /// The time for which other members wait for a save of this node, if its stalls alone do not explain that.
     ///
-    /// Suppose a process runs for a tenth of the time, and its disk needs 6 s. Without the stalls, its test lasts 0.6 s. It
-    /// would join members that only stall, and each exchange of holds would then outlast their time to live.
+    /// Suppose a process stalls for 2 s at a time, and its disk needs 4 s. Without two stalls, its test looks quick. It
+    /// would join members that only stall, and taking a hold would then outlast its time to live.
     fn slow_save(&self, now: Time) -> Option<Duration> {
-        let running = self.running.map_or(Duration::ZERO, |test| now.since(test.began));
-        let took = self.last_with_stalls.max(running);
+        let running = self.running.map(|test| now.since(test.began));
+        let ended = self.outlasting.filter(|(_, end)| now.since(*end) < SLOW_SAVE_LIFETIME);
 
-        (self.stalls.are_frequent(now) && took >= self.stalls.last() + SLOW).then_some(took)
+        running.filter(|took| self.outlasts_stall(*took, now)).max(ended.map(|(took, _)| took))
+    }
+
+    fn outlasts_stall(&self, took: Duration, now: Time) -> bool {
+        self.stalls.recent(now).is_some_and(|stall| took >= stall.saturating_add(SLOW))
     }
 }
 
@@ -280,7 +302,7 @@ impl Fitness {
     /// Returns the reason for the present rest, with its last measurement.
     pub(crate) fn if_resting(&self, now: Time) -> Option<Handicap> {
         let cause = self.rest?;
-        if cause == Cause::Stalls
+        if matches!(cause, Cause::Stalls | Cause::SlowDisk)
             && let Some(delay) = self.slow_save(now)
         {
             return Some(Handicap { cause: Cause::SlowDisk, delay });

@@ -7,6 +7,7 @@ use crate::{
     manual::REPLACEMENT,
     millis, secs,
     trial::Trial,
+    world::Quota,
 };
 use roundelay_client::{
     Error,
@@ -448,21 +449,23 @@ fn group_keeps_a_starved_member_that_it_needs_or_cannot_judge() {
 
 #[test]
 fn slow_disk_stays_out_of_a_group_that_only_stalls() {
-    for (delay, is_starved) in [(secs(6), true), (secs(4), false)] {
+    let short_stalls = Some(Quota::SHORT_STALLS[0]);
+
+    for (delay, quota) in [(6, Some(Quota::STARVED)), (6, short_stalls), (4, None)] {
         on_fleet(Setup::of(4), |fleet| {
             fleet.stop(&[3]);
             fleet.starve(1);
             fleet.starve(2);
             fleet.wait(secs(10));
 
-            fleet.slow_down_disk(3, delay);
-            if is_starved {
-                fleet.starve(3);
+            fleet.slow_down_disk(3, secs(delay));
+            if let Some(quota) = quota {
+                fleet.set_quota(3, quota);
             }
             fleet.start(3);
             fleet.wait(secs(60));
 
-            assert!(!fleet.has_member(3), "starved: {is_starved}");
+            assert!(!fleet.has_member(3), "{quota:?}");
             fleet.lock(0, "afterwards");
         });
     }

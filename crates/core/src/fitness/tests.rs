@@ -101,6 +101,18 @@ fn stall_during_a_test_is_not_blamed_on_the_disk() {
 }
 
 #[test]
+fn short_stalls_do_not_hide_a_slow_disk() {
+    let mut fitness = with_disk();
+    fitness.begin_test(at(0));
+    for second in 1..=5 {
+        fitness.on_stalled(Duration::from_millis(900), at(second));
+    }
+
+    fitness.on_tested(Duration::from_secs(5), None, at(5));
+    assert_eq!(fitness.causes(at(5)).next(), Some(Cause::SlowDisk));
+}
+
+#[test]
 fn bad_test_does_not_hide_frequent_stalls() {
     for (took, failure) in [(STALL, None), (QUICK, Some(Cause::CannotSave))] {
         let mut fitness = stalled(STALL, &[2, 4, 6]);
