@@ -24,7 +24,8 @@ use roundelay::{
 use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::{
     api::v1,
-    connection::{Agent, MemberTarget, Misconfigured},
+    connection::{Agent, MemberTarget},
+    fault::{Fault, WorkError as _},
 };
 use route::{Dialed, Route};
 use std::{
@@ -148,7 +149,10 @@ impl GroupState {
         let known = self.node.members().await.into_iter().find(|known| known.name == *member);
 
         match self.route.dial(known.context("its address is unknown")?.address).await {
-            Err(error) if self.node.credentials().is_none() && error.is::<Misconfigured>() => {
+            Err(error)
+                if self.node.credentials().is_none()
+                    && matches!(error.fault(), Some(Fault::Misconfigured | Fault::NeedsKey)) =>
+            {
                 Ok(None)
             }
             dialed => dialed.map(Some),

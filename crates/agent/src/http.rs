@@ -10,9 +10,11 @@ pub(crate) mod metrics;
 
 use crate::{
     admission::{Caller, Origin},
+    chat::Draft,
     messages::Messages,
     picture::parts::Parts,
     status::StatusSource,
+    web::{INTRODUCTION_PATH, Introduction},
 };
 use axum::{
     Extension, Json, Router,
@@ -30,11 +32,7 @@ use feed::Source;
 use futures_util::{Stream, StreamExt};
 use metrics::Metrics;
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::{
-    api::{random_series, v1},
-    chat::Draft,
-    web::{INTRODUCTION_PATH, Introduction},
-};
+use roundelay_client::api::{random_series, v1};
 use roundelay_program::Shutdown;
 use serde::Deserialize;
 use serde_json::json;

@@ -33,6 +33,7 @@
 mod admission;
 mod archive;
 pub mod args;
+pub mod chat;
 mod event_log;
 mod events;
 mod group;
@@ -51,6 +52,7 @@ mod server;
 mod state;
 mod status;
 mod systemd;
+pub mod web;
 
 pub use self::http::{dashboard, guarded};
 pub use admission::users::LocalUsers;

@@ -6,7 +6,7 @@ use futures_util::{
     future::OptionFuture,
     stream::{self, BoxStream, SelectAll, poll_fn},
 };
-use roundelay_client::writer::Conflict;
+use roundelay_client::fault::{Fault, WorkError as _};
 use roundelay_program::output::Output;
 use rustix::process::Signal;
 use signal_hook::{flag::register_conditional_shutdown, low_level::emulate_default_handler};
@@ -39,12 +39,12 @@ pub(crate) async fn finish(
         && !output.is_human()
     {
         let message = error_text(error);
-        match error.downcast_ref::<Conflict>() {
-            Some(conflict) => {
-                let version = conflict.version.map(|version| version.to_string());
+        match error.fault() {
+            Some(Fault::Conflict(version)) => {
+                let version = version.as_ref().map(ToString::to_string);
                 output.report(Answer::Conflict { message, version }).await;
             }
-            None => output.error(message).await,
+            _ => output.error(message).await,
         }
     }
 

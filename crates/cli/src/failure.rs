@@ -1,13 +1,8 @@
 //! Errors and their exit codes.
 
-pub(crate) use roundelay_client::calls::TimedOut;
-
 use crate::{args::Cli, config};
 use clap::CommandFactory as _;
-use roundelay_client::{
-    connection::{Misconfigured, NoAgent, Unsupported, needs_key},
-    writer::Conflict,
-};
+use roundelay_client::fault::{Fault, WorkError as _};
 use roundelay_program::{Usage, output::without_codes};
 
 /// A topic has no retained value.
@@ -26,7 +21,7 @@ pub(crate) struct UnknownOutcome {
 /// The message of an error, without error codes of the system.
 pub(crate) fn error_text(error: &anyhow::Error) -> String {
     // A wrong path for the key is refused only now, when the command turns out to need it.
-    match needs_key(error).then(|| config::key_flaw(&Cli::command())).flatten() {
+    match error.is_due_to(&Fault::NeedsKey).then(|| config::key_flaw(&Cli::command())).flatten() {
         Some(flaw) => flaw.to_string(),
         None => without_codes(format!("{error:#}")),
     }
@@ -37,12 +32,31 @@ pub(crate) fn error_text(error: &anyhow::Error) -> String {
 pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
     match error {
         _ if let Some(unknown) = error.downcast_ref::<UnknownOutcome>() => unknown.code,
-        _ if error.is::<Usage>() || error.is::<Misconfigured>() => 2,
-        _ if error.is::<NoAgent>() || error.is::<Unsupported>() => 3,
-        _ if error.is::<TimedOut>() => 4,
+        _ if error.is::<Usage>() => 2,
         _ if error.is::<NoValue>() => 5,
-        _ if error.is::<Conflict>() => 6,
-        _ => 1,
+        _ => error.fault().map_or(1, exit_code_of_call),
+    }
+}
+
+fn exit_code_of_call(fault: &Fault) -> u8 {
+    match fault {
+        Fault::Misconfigured | Fault::NeedsKey => 2,
+        Fault::NoAgent | Fault::Unsupported => 3,
+        Fault::TimedOut | Fault::TooFewNodes(_) => 4,
+        Fault::Conflict(_) => 6,
+        // The flags of `lock` choose the codes of its own faults.
+        Fault::LockBusy
+        | Fault::LockRefused(_)
+        | Fault::NotDue(_)
+        | Fault::Withheld(_)
+        | Fault::LockLost
+        | Fault::NotHeld
+        | Fault::Broken
+        | Fault::Postponed
+        | Fault::Doubt(_)
+        | Fault::Refused(_)
+        | Fault::Undecided
+        | Fault::Other => 1,
     }
 }
 

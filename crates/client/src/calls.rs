@@ -2,7 +2,8 @@
 
 use crate::{
     api::{Failure, Reply, v1},
-    connection::{Agent, NoAgent},
+    connection::Agent,
+    fault::CallResult,
     link::{Link, Policy, RESTART_MAX},
 };
 use roundelay::{backoff::Backoff, holds::NOTE_BYTES_MAX};
@@ -18,31 +19,26 @@ pub const CHECK_BACKOFF: Backoff = Backoff::new(CHECK_DELAY, Duration::from_mins
 /// The interval between calls of [`offer_jobs`].
 pub const OFFER_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The time limit of the caller has expired.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct TimedOut(pub String);
-
 /// Returns the response of a call that needs no time, or an error for the user.
-pub async fn ask<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {
+pub async fn ask<T>(agent: &Agent, call: impl Future<Output = Reply<T>>) -> CallResult<T> {
     response(agent, agent.promptly(call).await?)
 }
 
 /// Returns the response of a call, or an error for the user.
-pub fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+pub fn response<T>(agent: &Agent, reply: Reply<T>) -> CallResult<T> {
     reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
 }
 
-pub async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+pub async fn status(agent: &Agent) -> CallResult<v1::StatusResponse> {
     ask(agent, agent.calls.clone().status(v1::StatusRequest::default())).await
 }
 
-pub async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
+pub async fn members(agent: &Agent) -> CallResult<v1::MembersResponse> {
     ask(agent, agent.calls.clone().members(v1::MembersRequest {})).await
 }
 
 /// Pauses or resumes a job, which is safe to repeat.
-pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> anyhow::Result<()> {
+pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> CallResult<()> {
     let request = v1::PauseJobRequest { name, paused, machine: String::new() };
     link.repeat(Policy::Slow, async |link| {
         let mut calls = link.agent.calls.clone();
@@ -60,7 +56,7 @@ pub async fn offer_jobs(
     link: &mut Link,
     crontab: &str,
     jobs: Vec<v1::OfferedJob>,
-) -> anyhow::Result<Vec<v1::OfferResult>> {
+) -> CallResult<Vec<v1::OfferResult>> {
     let name = crontab.replace(char::is_control, "");
     let start = name.ceil_char_boundary(name.len().saturating_sub(NOTE_BYTES_MAX));
     let request =
@@ -75,7 +71,7 @@ pub async fn offer_jobs(
 }
 
 /// Waits for a call that may take long. A frozen agent gets as much time as one that restarts.
-pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> CallResult<T> {
     tokio::select! {
         biased;
         answer = call => Ok(answer),
@@ -85,12 +81,12 @@ pub async fn long_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Resul
 
 /// Like [`long_call`], but leaves a frozen agent to the time limit of the caller, if there is one. The error of that
 /// limit says that a change may still take effect.
-pub async fn limited_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+pub async fn limited_call<T>(agent: &Agent, call: impl Future<Output = T>) -> CallResult<T> {
     if agent.waits_until.is_some() { Ok(call.await) } else { long_call(agent, call).await }
 }
 
 /// Returns the response of a change that is safe to repeat, even if its outcome is unknown.
-fn repeatable<T>(link: &Link, answer: Reply<T>) -> anyhow::Result<T> {
+fn repeatable<T>(link: &Link, answer: Reply<T>) -> CallResult<T> {
     match answer {
         Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
         answer => response(&link.agent, answer),

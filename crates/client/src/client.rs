@@ -21,6 +21,7 @@ use crate::{
     api::v1,
     calls::set_paused,
     connector::Connector,
+    fault::CallResult,
     link::{Link, Notice, Patience, Policy, Target, runs_under_lock},
     settings::{self, DEFAULT_ADDRESS},
     waits::{Awaited, Wait},
@@ -298,7 +299,7 @@ impl Client {
     async fn call<T>(
         &self,
         awaited: Awaited,
-        work: impl FnOnce(&mut Link) -> BoxFuture<'_, anyhow::Result<T>>,
+        work: impl FnOnce(&mut Link) -> BoxFuture<'_, CallResult<T>>,
     ) -> Result<T, Error> {
         let link = self.link();
         self.wait_for(awaited, async { work(&mut link.await?).await }).await
@@ -308,7 +309,7 @@ impl Client {
     async fn wait_for<T>(
         &self,
         awaited: Awaited,
-        call: impl Future<Output = anyhow::Result<T>>,
+        call: impl Future<Output = CallResult<T>>,
     ) -> Result<T, Error> {
         let wait = Wait::new(self.calls.clone(), awaited);
         tokio::select! {
@@ -319,7 +320,7 @@ impl Client {
     }
 
     /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.
-    fn link(&self) -> BoxFuture<'_, anyhow::Result<Link>> {
+    fn link(&self) -> BoxFuture<'_, CallResult<Link>> {
         let patience = Patience::within(self.timeout);
         Box::pin(Link::when_running(self.calls.clone(), patience, log))
     }

@@ -2,7 +2,6 @@
 
 mod answer;
 
-pub use crate::explanation::{Misconfigured, NoAgent, Unsupported};
 pub use answer::Answer;
 
 use crate::{
@@ -13,7 +12,8 @@ use crate::{
         protocol::{self, Mismatch},
         v1::{self, agent_client::AgentClient},
     },
-    explanation::{Explanation, Postponed},
+    explanation::Explanation,
+    fault::{CallError, CallResult, Fault},
     retry::Retry,
     target::{RESTART_MAX, Target},
     trust,
@@ -22,7 +22,7 @@ use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use roundelay::{
-    CredentialsError, Distrust,
+    CredentialsError,
     host::{
         limits::unread_bytes,
         net::{SharedSocket, TcpStream, reset_stream_duration},
@@ -96,10 +96,6 @@ pub struct Agent {
 pub(crate) struct LastAnswer(Arc<Mutex<Option<Instant>>>);
 
 #[derive(Debug, thiserror::Error)]
-#[error("the client has no key")]
-struct MissingKey;
-
-#[derive(Debug, thiserror::Error)]
 #[error("the connection to the agent is closed")]
 struct Unsent;
 
@@ -132,12 +128,12 @@ impl LastAnswer {
 
 impl Agent {
     /// Connects to the agent at an address that the caller has chosen.
-    pub async fn reach(address: &str, credentials: Option<Credentials>) -> anyhow::Result<Self> {
+    pub async fn reach(address: &str, credentials: Option<Credentials>) -> CallResult<Self> {
         Self::reach_target(&Target { address: address.into(), is_default: false, credentials })
             .await
     }
 
-    pub(crate) async fn reach_target(target: &Target) -> anyhow::Result<Self> {
+    pub(crate) async fn reach_target(target: &Target) -> CallResult<Self> {
         let Target { address, is_default, credentials } = target;
         let address = match Endpoint::parse(address).map_err(invalid_address)? {
             Endpoint::Socket(path) => return Self::at_socket(&path).await,
@@ -167,21 +163,21 @@ impl Agent {
 
     /// Connects an agent to a member. With credentials, the member has to prove its own even on
     /// this machine, where any process could listen at the port of a member that has stopped.
-    pub async fn reach_member(member: &MemberTarget) -> anyhow::Result<Self> {
-        let address = Address::parse(&member.address).map_err(Misconfigured::new)?;
+    pub async fn reach_member(member: &MemberTarget) -> CallResult<Self> {
+        let address = Address::parse(&member.address).map_err(CallError::misconfigured)?;
         let (stream, ip) = connect(&address).await?;
         Self::over_tcp(address, stream, ip, member.credentials.as_ref()).await
     }
 
-    async fn at_socket(path: &Path) -> anyhow::Result<Self> {
+    async fn at_socket(path: &Path) -> CallResult<Self> {
         let address = Endpoint::Socket(path.to_owned());
         let stream = in_time(connect_socket(path)).await.map_err(|error| match error.kind() {
-            io::ErrorKind::PermissionDenied => anyhow::Error::from(denied(&address, error)),
+            io::ErrorKind::PermissionDenied => denied(&address, error),
             io::ErrorKind::InvalidInput => {
                 let reason = format!("{address} is too long for a socket; use at most 100 bytes");
-                invalid_address(reason).into()
+                invalid_address(reason)
             }
-            _ => absent(&address, error).into(),
+            _ => absent(&address, error),
         })?;
 
         let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
@@ -204,7 +200,7 @@ impl Agent {
         stream: TcpStream,
         ip: IpAddr,
         credentials: Option<&Credentials>,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         let address = Endpoint::Tcp(address);
         let is_here = is_loopback(ip);
         let socket = stream.share()?.into();
@@ -215,8 +211,11 @@ impl Agent {
                 "requires the key of its group; add --group-key FILE",
                 "cannot serve this client; use the agent of this machine",
             );
-            let reason = problem.map(|it| format!("an agent on another machine ({address}) {it}"));
-            anyhow::ensure!(is_here, Misconfigured(reason.caused_by(MissingKey)));
+            if !is_here {
+                let reason =
+                    problem.map(|it| format!("an agent on another machine ({address}) {it}"));
+                return Err(Fault::NeedsKey.because(reason));
+            }
 
             let calls =
                 handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
@@ -233,12 +232,12 @@ impl Agent {
 
         let refused = |error: io::Error| {
             let reason = format!("cannot connect to the agent at {address}: {error}");
-            NoAgent(Explanation::from(reason).caused_by(error))
+            Fault::NoAgent.because(Explanation::from(reason).caused_by(error))
         };
         let stream = match in_time(credentials.call_over(stream, b"h2")).await {
             Err(error) if wraps::<CredentialsError>(&error) => {
                 let reason = Explanation::from(error.to_string());
-                return Err(Misconfigured(reason.caused_by(error)).into());
+                return Err(CallError::misconfigured(reason.caused_by(error)));
             }
             secured => secured.map_err(refused)?,
         };
@@ -256,7 +255,7 @@ impl Agent {
     }
 
     /// The answer of the agent if it does not serve this connection.
-    async fn refusal(&self) -> Result<Option<Status>, NoAgent> {
+    async fn refusal(&self) -> CallResult<Option<Status>> {
         let mut calls = self.calls.clone();
         let answer = timeout(CONNECT_TIMEOUT, calls.status(v1::StatusRequest::default())).await;
         let answer = answer.map_err(|_| self.silent())?;
@@ -264,22 +263,22 @@ impl Agent {
     }
 
     /// Converts the error of a call into a message and an exit code.
-    pub fn explain(&self, status: &Status) -> anyhow::Error {
+    pub fn explain(&self, status: &Status) -> CallError {
         let Self { address, .. } = self;
         let answer = Explanation::from(status);
 
         match Failure::of(status) {
             _ if Mismatch::of(status).is_some() => {
-                Unsupported(answer.map(|it| format!("cannot use {address}: {it}"))).into()
+                Fault::Unsupported.because(answer.map(|it| format!("cannot use {address}: {it}")))
             }
             Failure::Unsupported => {
                 let reason =
                     Explanation::either("command; check --agent", "call; check the address")
                         .map(|it| format!("{address} is not an agent, or does not know this {it}"));
-                Unsupported(reason.after(status)).into()
+                Fault::Unsupported.because(reason.after(status))
             }
             _ if status.code() == Code::PermissionDenied => {
-                Misconfigured(answer.map(|it| format!("cannot use {address}: {it}"))).into()
+                Fault::NeedsKey.because(answer.map(|it| format!("cannot use {address}: {it}")))
             }
             Failure::Disconnected => {
                 let reason = format!(
@@ -292,36 +291,38 @@ impl Agent {
                 } else {
                     Retry::Usual
                 };
-                NoAgent(Explanation::from(reason).after(status).with_retry(retry)).into()
+                Fault::NoAgent.because(Explanation::from(reason).after(status)).with_retry(retry)
             }
-            Failure::RefusedForNow => Postponed(answer.with_retry(Retry::WithinLimit)).into(),
-            _ => answer.into(),
+            Failure::RefusedForNow => {
+                Fault::Postponed.because(answer).with_retry(Retry::WithinLimit)
+            }
+            _ => status.into(),
         }
     }
 
     /// Waits for a call that a working agent answers at once.
-    pub async fn promptly<F: Future>(&self, call: F) -> Result<F::Output, NoAgent> {
+    pub async fn promptly<F: Future>(&self, call: F) -> CallResult<F::Output> {
         let soon = Instant::now() + ANSWER_TIMEOUT;
         let deadline = self.waits_until.map_or(soon, |until| until.max(soon));
         timeout_at(deadline, call).await.map_err(|_| self.silent())
     }
 
     /// The error for an agent that has closed a stream which should not end.
-    pub fn stopped(&self) -> NoAgent {
-        NoAgent(format!("the agent at {} has stopped", self.address).into())
+    pub fn stopped(&self) -> CallError {
+        Fault::NoAgent.because(format!("the agent at {} has stopped", self.address))
     }
 
     /// The error for an agent that does not respond.
-    pub fn silent(&self) -> NoAgent {
+    pub fn silent(&self) -> CallError {
         self.silent_for(ANSWER_TIMEOUT)
     }
 
-    pub(crate) fn silent_for(&self, time: Duration) -> NoAgent {
+    pub(crate) fn silent_for(&self, time: Duration) -> CallError {
         let reason = format!(
             "the agent at {} does not respond; check whether its process is suspended or overloaded",
             self.address
         );
-        NoAgent(Explanation::from(reason).with_retry(Retry::AfterSilence(time)))
+        Fault::NoAgent.because(reason).with_retry(Retry::AfterSilence(time))
     }
 }
 
@@ -336,27 +337,12 @@ pub(crate) fn is_unsent(status: &Status) -> bool {
     status.source().is_some_and(<dyn Error>::is::<Unsent>)
 }
 
-/// Whether an attempt to connect has failed because of the key or the certificate of either side.
-pub fn is_distrust(error: &anyhow::Error) -> bool {
-    let cause = Explanation::of(error).cause;
-    let cause = cause.as_deref().and_then(|cause| cause.downcast_ref());
-    cause.is_some_and(|cause| wraps::<Distrust>(cause) || wraps::<CredentialsError>(cause))
-}
-
-/// Whether the agent does not serve a client without a key or a certificate.
-pub fn needs_key(error: &anyhow::Error) -> bool {
-    Explanation::of(error).cause.is_some_and(|cause| {
-        let status = cause.downcast_ref::<Status>();
-        cause.is::<MissingKey>() || status.is_some_and(|it| it.code() == Code::PermissionDenied)
-    })
-}
-
 fn wraps<E: Error + 'static>(error: &io::Error) -> bool {
     matches!(error.get_ref(), Some(inner) if inner.is::<E>())
 }
 
 /// Opens a connection, and returns it with the IP address of the agent.
-async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
+async fn connect(address: &Address) -> CallResult<(TcpStream, IpAddr)> {
     let absent = |error| absent(address, error);
     let connected = TcpStream::connect(&address.to_string()).await;
     let stream = connected.map_err(|error| absent(error.into()))?;
@@ -374,15 +360,16 @@ async fn connect_socket(path: &Path) -> io::Result<UnixStream> {
     }
 }
 
-fn absent(address: &impl Display, error: io::Error) -> NoAgent {
+fn absent(address: &impl Display, error: io::Error) -> CallError {
     let remedy = Explanation::either(
         "start one with `roundelay agent --name NAME`, or name another address with --agent",
         "start the agent of this machine, or connect to another address",
     );
-    NoAgent(remedy.map(|it| format!("no agent at {address} ({error}); {it}")).caused_by(error))
+    Fault::NoAgent
+        .because(remedy.map(|it| format!("no agent at {address} ({error}); {it}")).caused_by(error))
 }
 
-fn denied(socket: &Endpoint, error: io::Error) -> Misconfigured {
+fn denied(socket: &Endpoint, error: io::Error) -> CallError {
     let user = "a user who may write to it and enter its directory";
     let remedy = Explanation::either(
         format!("run this command as {user}, or change --socket-mode of the agent"),
@@ -390,11 +377,11 @@ fn denied(socket: &Endpoint, error: io::Error) -> Misconfigured {
     );
 
     let reason = remedy.map(|it| format!("permission denied for the socket {socket}; {it}"));
-    Misconfigured(reason.caused_by(error))
+    CallError::misconfigured(reason.caused_by(error))
 }
 
-fn invalid_address(reason: String) -> Misconfigured {
-    Misconfigured(Explanation::either(format!("--agent: {reason}"), reason))
+fn invalid_address(reason: String) -> CallError {
+    CallError::misconfigured(Explanation::either(format!("--agent: {reason}"), reason))
 }
 
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -1,8 +1,8 @@
 //! Provides connections to the agent: a new one each time for a command, and shared ones in a program.
 
 use crate::{
-    connection::{Agent, Misconfigured, NoAgent},
-    explanation::Explanation,
+    connection::Agent,
+    fault::CallResult,
     target::{Patience, Target},
 };
 use futures_util::{
@@ -20,7 +20,7 @@ use tokio::{
 const REFERENCES_MAX: usize = 1000;
 
 /// One attempt to connect. Each caller drives it, so none depends on a future that is no longer polled.
-type Attempt = Shared<BoxFuture<'static, Result<Agent, Arc<anyhow::Error>>>>;
+type Attempt = Shared<BoxFuture<'static, CallResult<Agent>>>;
 
 /// Connects calls to their agent.
 #[derive(Clone, Debug)]
@@ -61,11 +61,11 @@ impl Connector {
     }
 
     /// Makes one attempt to connect, unless there is a shared connection. That may have ended long ago.
-    pub(crate) async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
+    pub(crate) async fn reach(&self, patience: Patience) -> CallResult<Agent> {
         let Some(slot) = self.slot() else { return self.target.reach(patience).await };
 
         loop {
-            let agent = slot.attempt(&self.target).await.map_err(|error| duplicate(&error))?;
+            let agent = slot.attempt(&self.target).await?;
             // Any number of callers may have waited for the same attempt.
             if references(&agent) <= REFERENCES_MAX {
                 return Ok(Agent { waits_until: patience.deadline(), ..agent });
@@ -118,7 +118,7 @@ impl Slot {
 
         let begin = || {
             let target = target.clone();
-            async move { target.reach(Patience::Brief).await.map_err(Arc::new) }.boxed().shared()
+            async move { target.reach(Patience::Brief).await }.boxed().shared()
         };
         last.get_or_insert_with(begin).clone()
     }
@@ -126,16 +126,6 @@ impl Slot {
 
 fn references(agent: &Agent) -> usize {
     Arc::strong_count(&agent.socket)
-}
-
-/// Copies the error of an attempt for one of its callers. The type decides whether that caller tries again.
-fn duplicate(error: &anyhow::Error) -> anyhow::Error {
-    let reason = Explanation::of(error);
-    match error {
-        _ if error.is::<NoAgent>() => NoAgent(reason).into(),
-        _ if error.is::<Misconfigured>() => Misconfigured(reason).into(),
-        _ => reason.into(),
-    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

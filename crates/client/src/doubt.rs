@@ -8,7 +8,7 @@ use crate::{
     },
     calls::POLL,
     connection::Agent,
-    explanation::Postponed,
+    fault::{CallError, CallResult, Fault, WorkError as _},
     link::{Link, Patience, Retry},
 };
 use std::time::Duration;
@@ -37,9 +37,9 @@ pub fn doubt_of(agent: &v1::StatusResponse, subject: Subject) -> Option<Reason> 
 }
 
 /// Returns the error for a read that the agent does not vouch for. This status has the doubt.
-pub fn refusal(status: &v1::StatusResponse, doubt: Reason) -> anyhow::Error {
+pub fn refusal(status: &v1::StatusResponse, doubt: Reason) -> CallError {
     match unconfirmed(status) {
-        Some(problem) => Retry::Never.mark(Postponed(problem.text.into()).into()),
+        Some(problem) => Fault::Postponed.because(problem.text).with_retry(Retry::Never),
         None => doubt.into(),
     }
 }
@@ -77,7 +77,7 @@ impl Warning {
 }
 
 /// Waits briefly until the agent has found its group. Within a time limit, also waits for a majority. Returns the last status.
-pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::StatusResponse> {
+pub async fn settle(link: &mut Link, patience: Patience) -> CallResult<v1::StatusResponse> {
     let now = Instant::now();
     // The work needs a part of the time limit, especially with the old state of an agent without a majority.
     let (group_by, majority_by) = match patience.deadline() {
@@ -100,7 +100,7 @@ pub async fn settle(link: &mut Link, patience: Patience) -> anyhow::Result<v1::S
 }
 
 /// Waits while the agent lacks published messages of its group, for at most half of the time that is left.
-pub(crate) async fn catch_up(link: &mut Link, patience: Patience) -> anyhow::Result<()> {
+pub(crate) async fn catch_up(link: &mut Link, patience: Patience) -> CallResult<()> {
     let Some(limit) = patience.deadline() else { return Ok(()) };
     let now = Instant::now();
     let until = now + (limit - now) / 2;
@@ -114,6 +114,6 @@ pub(crate) async fn catch_up(link: &mut Link, patience: Patience) -> anyhow::Res
 }
 
 /// Lets a call that waits for an agent to find its group survive its restart. An agent restarts to return to its previous group.
-pub(crate) fn expect_restart(error: anyhow::Error) -> anyhow::Error {
-    if Retry::of(&error) == Retry::Usual { Retry::Always.mark(error) } else { error }
+pub(crate) fn expect_restart(error: CallError) -> CallError {
+    if error.retry() == Retry::Usual { error.with_retry(Retry::Always) } else { error }
 }

@@ -275,7 +275,7 @@ impl Reader {
 }
 
 /// The last position that the group of an agent is known to have.
-pub(crate) fn length(status: &v1::StatusResponse) -> u64 {
+pub fn length(status: &v1::StatusResponse) -> u64 {
     current_position(status).max(status.position).max(status.stable)
 }
 

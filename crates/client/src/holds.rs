@@ -3,8 +3,8 @@
 use crate::{
     api::{Failure, Reply, v1},
     calls::limited_call,
-    connection::{Agent, Client, Misconfigured},
-    explanation::{Lost, Postponed},
+    connection::{Agent, Client},
+    fault::{CallError, CallResult, Fault},
     link::{Link, Policy, Retry, may_take_effect},
 };
 use std::mem;
@@ -23,18 +23,13 @@ impl LockChange {
     }
 
     /// Lets a detached hold last for its time to live again.
-    pub async fn renew(
-        &mut self,
-        link: &mut Link,
-        lock: &str,
-        id: &str,
-    ) -> anyhow::Result<v1::Hold> {
+    pub async fn renew(&mut self, link: &mut Link, lock: &str, id: &str) -> CallResult<v1::Hold> {
         let call = |mut calls: Client, _| async move { calls.renew(request(lock, id)).await };
         self.run(link, None, call).await
     }
 
     /// Releases a detached hold. If an earlier attempt may have done that, the end of the hold is a success.
-    pub async fn release(&mut self, link: &mut Link, lock: &str, id: &str) -> anyhow::Result<()> {
+    pub async fn release(&mut self, link: &mut Link, lock: &str, id: &str) -> CallResult<()> {
         let call = |mut calls: Client, is_repetition| async move {
             match calls.release(request(lock, id)).await {
                 Err(status)
@@ -54,7 +49,7 @@ impl LockChange {
         &mut self,
         link: &mut Link,
         request: &v1::BreakRequest,
-    ) -> anyhow::Result<v1::BreakResponse> {
+    ) -> CallResult<v1::BreakResponse> {
         let call = |mut calls: Client, _| async move { calls.r#break(request.clone()).await };
         // A repetition could stop the next holder.
         self.run(link, Some(Retry::Never), call).await
@@ -67,12 +62,12 @@ impl LockChange {
         link: &mut Link,
         if_uncertain: Option<Retry>,
         call: impl Fn(Client, bool) -> F,
-    ) -> anyhow::Result<T> {
+    ) -> CallResult<T> {
         let ended = link.repeat_with(Policy::Prompt, self, async |change, link| {
             let answer = change.attempt(link, &call).await;
             let retry = if_uncertain.filter(|_| change.is_uncertain);
             answer.map_err(|error| match retry {
-                Some(retry) => retry.mark(error),
+                Some(retry) => error.with_retry(retry),
                 None => error,
             })
         });
@@ -84,7 +79,7 @@ impl LockChange {
         &mut self,
         link: &mut Link,
         call: &impl Fn(Client, bool) -> F,
-    ) -> anyhow::Result<T> {
+    ) -> CallResult<T> {
         // This finds a connection that has ended, on which the call would have an unknown outcome.
         link.greet(v1::StatusRequest::default()).await?;
 
@@ -101,12 +96,13 @@ impl LockChange {
 }
 
 /// Converts the error of a call about holds.
-pub fn explain(agent: &Agent, status: &Status) -> anyhow::Error {
+pub fn explain(agent: &Agent, status: &Status) -> CallError {
     match Failure::of(status) {
-        Failure::RefusedForNow | Failure::Unknown(_) => Postponed(status.into()).into(),
-        Failure::Refused(Code::NotFound | Code::Aborted) => Lost(status.into()).into(),
+        Failure::RefusedForNow | Failure::Unknown(_) => Fault::Postponed.because(status),
+        Failure::Refused(Code::NotFound) => Fault::NotHeld.because(status),
+        Failure::Refused(Code::Aborted) => Fault::Broken.because(status),
         Failure::Refused(Code::FailedPrecondition | Code::InvalidArgument) => {
-            Misconfigured(status.into()).into()
+            CallError::misconfigured(status)
         }
         _ => agent.explain(status),
     }

@@ -58,8 +58,6 @@ pub mod boot;
 #[doc(hidden)]
 pub mod calls;
 #[doc(hidden)]
-pub mod chat;
-#[doc(hidden)]
 pub mod connection;
 #[doc(hidden)]
 pub mod connector;
@@ -69,6 +67,8 @@ pub mod description;
 pub mod doubt;
 #[doc(hidden)]
 pub mod explanation;
+#[doc(hidden)]
+pub mod fault;
 #[doc(hidden)]
 pub mod history;
 #[doc(hidden)]
@@ -95,9 +95,6 @@ pub mod text;
 pub mod values;
 #[doc(hidden)]
 pub mod waits;
-#[cfg(feature = "internal")]
-#[doc(hidden)]
-pub mod web;
 #[doc(hidden)]
 pub mod writer;
 

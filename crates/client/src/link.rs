@@ -1,7 +1,6 @@
 //! A connection to the agent that survives its restart. This implements the table in `docs/scripts.md`.
 
 pub use crate::{
-    explanation::Postponed,
     retry::{Policy, Retry},
     target::{Patience, RESTART_MAX, Target},
     under_lock::{FENCE, GRANTS, grants_with, runs_under_lock},
@@ -9,12 +8,11 @@ pub use crate::{
 
 use crate::{
     api::{Failure, v1},
-    calls::TimedOut,
-    connection::{Agent, NoAgent, is_unreachable},
+    connection::{Agent, is_unreachable},
     connector::Connector,
-    explanation::{Explanation, MAY_TAKE_EFFECT},
+    explanation::MAY_TAKE_EFFECT,
+    fault::{CallError, CallResult, Fault, WorkError},
     retry::{Attempt, Outage, Verdict},
-    under_lock::Expired,
 };
 use std::{fmt, future::pending, mem, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -46,7 +44,7 @@ pub struct Link {
 pub struct Notice<'a> {
     pub text: &'a str,
     /// The error that has started the outage. None at its end.
-    pub cause: Option<&'a anyhow::Error>,
+    pub cause: Option<&'a CallError>,
 }
 
 impl Link {
@@ -55,7 +53,7 @@ impl Link {
         connector: impl Into<Connector>,
         patience: Patience,
         notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         let connector = connector.into();
         let link = if patience.needs_running_agent() {
             Self::over(connector.reach(patience).await?, connector, patience, notify)
@@ -71,22 +69,25 @@ impl Link {
         connector: Connector,
         patience: Patience,
         notify: impl Fn(Notice<'_>) + Send + Sync + 'static,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         let mut error = match connector.reach(patience).await {
             Ok(agent) => return Ok(Self::over(agent, connector, patience, notify)),
             Err(error) => error,
         };
 
         let mut outage = Outage::default();
-        let attempt = Attempt::ended_by(&error, Instant::now(), false);
+        let attempt = attempt_ended_by(&error, Instant::now(), false);
         let Verdict::RepeatBy(deadline) = outage.on_failure(&attempt, Policy::Prompt, patience)
         else {
             return Err(error);
         };
 
         // Only programs share connections.
-        let reason = Explanation::of(&error);
-        let reason = if connector.is_shared() { reason.for_program } else { error.to_string() };
+        let reason = if connector.is_shared() {
+            error.reason().for_program.clone()
+        } else {
+            error.to_string()
+        };
         notify(Notice { text: &format!("waiting: {reason}"), cause: Some(&error) });
 
         let Some(agent) = wait_for(&connector, patience, deadline, &mut error).await? else {
@@ -125,11 +126,11 @@ impl Link {
     /// Runs `work`, and runs it again on a new connection whenever the agent is lost or postpones it.
     ///
     /// With `AsyncFnMut`, the compiler could not prove that the future of a caller is `Send`.
-    pub async fn repeat<T>(
+    pub async fn repeat<T, E: WorkError>(
         &mut self,
         policy: Policy,
-        work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
-    ) -> anyhow::Result<T> {
+        work: impl AsyncFnOnce(&mut Self) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
         self.repeat_with(policy, &mut (), async move |(), link| work(link).await).await
     }
 
@@ -137,23 +138,23 @@ impl Link {
     /// attempt and between two attempts.
     pub(crate) async fn repeat_for_members<T>(
         &mut self,
-        work: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T> + Clone,
-    ) -> anyhow::Result<T> {
+        work: impl AsyncFnOnce(&mut Self) -> CallResult<T> + Clone,
+    ) -> CallResult<T> {
         match self.repeat(Policy::Slow, work).await {
-            Err(error) if error.is::<Postponed>() && !self.patience.has_time() => {
-                Err(TimedOut("no answer within the time limit".into()).into())
+            Err(error) if error.is_due_to(&Fault::Postponed) && !self.patience.has_time() => {
+                Err(Fault::TimedOut.because("no answer within the time limit"))
             }
             ended => ended,
         }
     }
 
     /// Like [`Self::repeat`], for work that keeps a state between its attempts.
-    pub async fn repeat_with<S, T>(
+    pub async fn repeat_with<S, T, E: WorkError>(
         &mut self,
         policy: Policy,
         state: &mut S,
-        work: impl AsyncFnOnce(&mut S, &mut Self) -> anyhow::Result<T> + Clone,
-    ) -> anyhow::Result<T> {
+        work: impl AsyncFnOnce(&mut S, &mut Self) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
         let mut refusal = None;
         loop {
             let began = Instant::now();
@@ -178,19 +179,19 @@ impl Link {
 
             let cause = Box::pin(self.recover(error, began, policy)).await?;
             let is_prompt = matches!(policy, Policy::Prompt | Policy::Change);
-            refusal = Some(cause).filter(|it| is_prompt && it.is::<Postponed>());
+            refusal = Some(cause).filter(|it| is_prompt && it.is_due_to(&Fault::Postponed));
         }
     }
 
     /// Waits until the attempt that has ended with `cause` can be repeated, and returns the last cause of the wait.
     /// Fails with that if the patience is over.
-    async fn recover(
+    async fn recover<E: WorkError>(
         &mut self,
-        mut cause: anyhow::Error,
+        mut cause: E,
         began: Instant,
         policy: Policy,
-    ) -> anyhow::Result<anyhow::Error> {
-        let attempt = Attempt::ended_by(&cause, began, self.has_progress);
+    ) -> Result<E, E> {
+        let attempt = attempt_ended_by(&cause, began, self.has_progress);
         let verdict = self.outage.on_failure(&attempt, policy, self.patience);
         if attempt.retry == Retry::Never {
             return Err(cause);
@@ -216,20 +217,20 @@ impl Link {
             return Err(cause);
         };
         self.agent = agent;
-        if cause.is::<NoAgent>() {
+        if cause.is_due_to(&Fault::NoAgent) {
             self.outage.is_announced = false;
             self.announce_return();
         }
         Ok(cause)
     }
 
-    fn announce_outage(&self, cause: &anyhow::Error) {
-        let text = if cause.is::<Postponed>() {
+    fn announce_outage(&self, cause: &impl WorkError) {
+        let text = if cause.is_due_to(&Fault::Postponed) {
             format!("trying again: {cause:#}")
         } else {
             format!("lost the agent at {}; waiting for it", self.agent.address)
         };
-        (self.notify)(Notice { text: &text, cause: Some(cause) });
+        (self.notify)(Notice { text: &text, cause: cause.call() });
     }
 
     fn announce_return(&self) {
@@ -240,19 +241,19 @@ impl Link {
 
 // The steps of attempts.
 impl Link {
-    pub async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+    pub async fn status(&mut self) -> CallResult<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(v1::StatusRequest::default())).await?;
         Ok(self.check(answer)?.into_inner())
     }
 
     /// The status before a call. An observer does not wait for its member.
-    pub async fn local_status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+    pub async fn local_status(&mut self) -> CallResult<v1::StatusResponse> {
         self.greet(v1::StatusRequest { local: true }).await
     }
 
     /// Checks that the agent runs, unless it has just answered a write. So a series of writes takes one call each.
-    pub(crate) async fn check_running(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn check_running(&mut self) -> CallResult<()> {
         if self.agent.last_answer.is_recent() {
             self.has_answered = true;
         } else {
@@ -265,13 +266,13 @@ impl Link {
     pub(crate) async fn greet(
         &mut self,
         request: v1::StatusRequest,
-    ) -> anyhow::Result<v1::StatusResponse> {
+    ) -> CallResult<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
         let answer = self.agent.promptly(calls.status(request)).await;
 
         let answer = match answer {
             Err(silent) if self.patience.needs_running_agent() && !self.has_answered => {
-                return Err(Retry::Never.mark(silent.into()));
+                return Err(silent.with_retry(Retry::Never));
             }
             answer => answer?,
         };
@@ -286,37 +287,37 @@ impl Link {
     }
 
     /// Converts the error of a call that is safe to repeat.
-    pub fn check<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
+    pub fn check<T>(&self, answer: Result<T, Status>) -> CallResult<T> {
         answer.map_err(|status| self.agent.explain(&status))
     }
 
     /// Converts the error of a write. It is repeated only if the agent has refused it for now.
-    pub fn check_write<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
+    pub fn check_write<T>(&self, answer: Result<T, Status>) -> CallResult<T> {
         answer.map_err(|status| match Failure::of(&status) {
-            Failure::RefusedForNow => Postponed((&status).into()).into(),
-            Failure::Refused(Code::Aborted) => Expired((&status).into()).into(),
-            _ => Retry::Never.mark(self.agent.explain(&status)),
+            Failure::RefusedForNow => Fault::Postponed.because(&status),
+            Failure::Refused(Code::Aborted) => Fault::LockLost.because(&status),
+            _ => self.agent.explain(&status).with_retry(Retry::Never),
         })
     }
 
     /// Converts the error of a write that is safe to repeat, although its outcome is unknown.
-    pub fn postpone(&self, status: &Status) -> anyhow::Error {
+    pub fn postpone(&self, status: &Status) -> CallError {
         match Failure::of(status) {
             Failure::Disconnected => self.agent.explain(status),
-            _ => Postponed(status.into()).into(),
+            _ => Fault::Postponed.because(status),
         }
     }
 
     /// Converts an error within the answers of a read. A reader that has lost its turn for a large message only has to ask again.
-    fn check_read<T>(&self, answer: Result<T, Status>) -> anyhow::Result<T> {
+    fn check_read<T>(&self, answer: Result<T, Status>) -> CallResult<T> {
         answer.map_err(|status| match Failure::of(&status) {
-            Failure::RefusedForNow => Retry::Always.mark(self.agent.explain(&status)),
+            Failure::RefusedForNow => self.agent.explain(&status).with_retry(Retry::Always),
             _ => self.agent.explain(&status),
         })
     }
 
     /// The next item of a stream that should not end.
-    pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
+    pub fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> CallResult<T> {
         let item = self.check_read(next)?.ok_or_else(|| self.agent.stopped())?;
         self.note_item();
         Ok(item)
@@ -334,15 +335,15 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Whether the agent is away or not ready, so that a later attempt may succeed.
-pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
-    error.is::<NoAgent>() || error.is::<Postponed>()
+fn attempt_ended_by(error: &impl WorkError, began: Instant, has_progress: bool) -> Attempt {
+    let is_refused = error.is_due_to(&Fault::Postponed);
+    Attempt { began, retry: error.retry(), is_refused, has_progress }
 }
 
 /// Adds to a postponement that an attempt without an answer may still take effect.
-pub(crate) fn may_take_effect(mut error: anyhow::Error) -> anyhow::Error {
-    if let Some(Postponed(reason)) = error.downcast_mut() {
-        *reason = reason.clone().map(|it| format!("{it}; {MAY_TAKE_EFFECT}"));
+pub(crate) fn may_take_effect<E: WorkError>(mut error: E) -> E {
+    if let Some(call) = error.call_mut().filter(|call| call.is_due_to(&Fault::Postponed)) {
+        call.append(MAY_TAKE_EFFECT);
     }
     error
 }
@@ -357,18 +358,18 @@ async fn wait_for(
     connector: &Connector,
     patience: Patience,
     deadline: Option<Instant>,
-    cause: &mut anyhow::Error,
-) -> anyhow::Result<Option<Agent>> {
+    cause: &mut impl WorkError,
+) -> CallResult<Option<Agent>> {
     let attempts = async {
         loop {
             sleep(RETRY_DELAY).await;
             match connector.reach(patience).await {
-                Ok(agent) if cause.is::<Postponed>() || responds(&agent).await => {
+                Ok(agent) if cause.is_due_to(&Fault::Postponed) || responds(&agent).await => {
                     return Ok(Some(agent));
                 }
                 Ok(closed) => connector.retire(&closed),
-                Err(error) if !error.is::<NoAgent>() => return Err(error),
-                Err(error) if cause.is::<Postponed>() => *cause = error,
+                Err(error) if !error.is_due_to(&Fault::NoAgent) => return Err(error),
+                Err(error) if cause.is_due_to(&Fault::Postponed) => *cause = error.into(),
                 Err(_) => {}
             }
         }

@@ -9,4 +9,4 @@ mod request;
 pub use call::LockCall;
 pub use deadline::Deadline;
 pub use holder::Holder;
-pub use request::{NotRun, Options, Refused, Request, Waiter};
+pub use request::{Options, Request, Waiter};

@@ -2,10 +2,7 @@
 //!
 //! The caller states a [`Policy`], the error of an attempt has a [`Retry`], and the user has chosen the [`Patience`].
 
-use crate::{
-    explanation::{NoAgent, Postponed},
-    target::Patience,
-};
+use crate::target::Patience;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -44,12 +41,12 @@ pub enum Retry {
 
 /// An attempt that has failed just now.
 pub(crate) struct Attempt {
-    began: Instant,
+    pub(crate) began: Instant,
     pub(crate) retry: Retry,
     /// Whether the agent has refused it, rather than gone away.
-    is_refused: bool,
+    pub(crate) is_refused: bool,
     /// Whether it has received an item of a stream.
-    has_progress: bool,
+    pub(crate) has_progress: bool,
 }
 
 /// The next step of a call whose attempt has failed.
@@ -69,25 +66,6 @@ pub(crate) struct Outage {
 }
 
 impl Retry {
-    /// Reads the answer from an error. Only the absence of the agent and a postponement can pass.
-    pub(crate) fn of(error: &anyhow::Error) -> Self {
-        match error {
-            _ if let Some(NoAgent(reason)) = error.downcast_ref() => reason.retry,
-            _ if let Some(Postponed(reason)) = error.downcast_ref() => reason.retry,
-            _ => Self::Never,
-        }
-    }
-
-    /// Puts this answer into an error that can pass. Any other error stays final.
-    pub fn mark(self, mut error: anyhow::Error) -> anyhow::Error {
-        if let Some(NoAgent(reason)) = error.downcast_mut() {
-            reason.retry = self;
-        } else if let Some(Postponed(reason)) = error.downcast_mut() {
-            reason.retry = self;
-        }
-        error
-    }
-
     fn is_allowed_by(self, patience: Patience) -> bool {
         match self {
             Self::Never => false,
@@ -103,10 +81,6 @@ impl Retry {
 }
 
 impl Attempt {
-    pub(crate) fn ended_by(error: &anyhow::Error, began: Instant, has_progress: bool) -> Self {
-        Self { began, retry: Retry::of(error), is_refused: error.is::<Postponed>(), has_progress }
-    }
-
     /// Whether its connection was closed, rather than slow or answered.
     pub(crate) fn is_disconnected(&self) -> bool {
         self.retry == Retry::Usual && !self.is_refused

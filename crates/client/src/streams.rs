@@ -17,8 +17,8 @@ pub use position::Position;
 use crate::{
     api::v1::{self, delivery::Kind},
     calls::long_call,
-    connection::NoAgent,
     explanation::Explanation,
+    fault::{CallError, CallResult, Fault},
     link::{Link, Retry},
 };
 
@@ -74,11 +74,11 @@ impl Item {
 }
 
 /// The error for a reader whose end the agent cannot reach any more. The rest would look complete.
-fn unreachable_end(reason: &str) -> anyhow::Error {
-    NoAgent(Explanation::from(reason).with_retry(Retry::Never)).into()
+fn unreachable_end(reason: &str) -> CallError {
+    Fault::NoAgent.because(reason).with_retry(Retry::Never)
 }
 
 /// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.
-async fn wait<T>(link: &Link, has_end: bool, call: impl Future<Output = T>) -> Result<T, NoAgent> {
+async fn wait<T>(link: &Link, has_end: bool, call: impl Future<Output = T>) -> CallResult<T> {
     if has_end { long_call(&link.agent, call).await } else { Ok(call.await) }
 }

@@ -1,6 +1,6 @@
 //! The agent that a client uses, and how long the client waits for it.
 
-use crate::{Credentials, connection::Agent, under_lock::runs_under_lock};
+use crate::{Credentials, connection::Agent, fault::CallResult, under_lock::runs_under_lock};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ pub enum Patience {
 
 impl Target {
     /// Makes one attempt to connect.
-    pub async fn reach(&self, patience: Patience) -> anyhow::Result<Agent> {
+    pub async fn reach(&self, patience: Patience) -> CallResult<Agent> {
         let mut agent = Agent::reach_target(self).await?;
         agent.waits_until = patience.deadline();
         Ok(agent)

@@ -4,7 +4,8 @@
 //! else, and choose their values and messages.
 
 use crate::{
-    explanation::{Explanation, Misconfigured},
+    explanation::Explanation,
+    fault::{CallError, CallResult},
     settings::DEFAULT_ADDRESS,
     socket_owner,
 };
@@ -24,7 +25,7 @@ const SERVICE_USERS: [RangeInclusive<u32>; 4] =
 const IMAGE_USER: u32 = 7464;
 
 /// Checks a new connection before anything is sent. The outer error means that the connection has ended.
-pub(crate) fn check(stream: &TcpStream) -> io::Result<Result<(), Misconfigured>> {
+pub(crate) fn check(stream: &TcpStream) -> io::Result<CallResult<()>> {
     let problem = match socket_owner::of_server(stream) {
         Ok(user) if is_trusted(user) => return Ok(Ok(())),
         Ok(user) => format!(
@@ -46,7 +47,9 @@ pub(crate) fn check(stream: &TcpStream) -> io::Result<Result<(), Misconfigured>>
         format!("add --agent {DEFAULT_ADDRESS}"),
         format!("set ROUNDELAY_AGENT={DEFAULT_ADDRESS}"),
     );
-    Ok(Err(Misconfigured(remedy.map(|it| format!("{problem}, or {it} if you trust that agent")))))
+    Ok(Err(CallError::misconfigured(
+        remedy.map(|it| format!("{problem}, or {it} if you trust that agent")),
+    )))
 }
 
 /// Accepts a connection whose other end is in a container, because only root can forward a port there.

@@ -3,7 +3,7 @@
 use crate::{
     api::v1,
     boot,
-    explanation::{Explanation, Misconfigured},
+    fault::{CallError, CallResult},
 };
 use std::{
     collections::BTreeMap,
@@ -40,11 +40,6 @@ pub(crate) struct Grant {
     is_released: AtomicBool,
 }
 
-/// The agent has refused a change, because one of its grants had ended.
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub(crate) struct Expired(pub(crate) Explanation);
-
 impl UnderLock {
     /// Describes a change that begins now, under the inherited grants and these ones, which are sorted by age.
     pub(crate) fn begin(own: impl IntoIterator<Item = Arc<Grant>>) -> Self {
@@ -60,8 +55,10 @@ impl UnderLock {
         Self { began_ns, grants: newest.into_values().collect(), is_damaged }
     }
 
-    pub(crate) fn grants(&self) -> anyhow::Result<Vec<v1::Grant>> {
-        anyhow::ensure!(!self.is_damaged, Misconfigured::new(DAMAGED));
+    pub(crate) fn grants(&self) -> CallResult<Vec<v1::Grant>> {
+        if self.is_damaged {
+            return Err(CallError::misconfigured(DAMAGED));
+        }
         Ok(self.grants.iter().map(|grant| grant.id.clone()).collect())
     }
 

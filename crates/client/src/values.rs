@@ -8,7 +8,8 @@ use crate::{
     calls::{self, POLL},
     doubt::{doubt_in, expect_restart, settle},
     explanation::Explanation,
-    link::{Link, Policy, Postponed},
+    fault::{CallResult, Fault},
+    link::{Link, Policy},
     waits::Awaited,
 };
 use tokio::time::{Instant, sleep};
@@ -17,7 +18,7 @@ use tokio::time::{Instant, sleep};
 pub type Found = (Vec<v1::Value>, Option<Reason>);
 
 /// Reads values. A local read fails if the agent has none, but cannot know that its group has none.
-pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> CallResult<Found> {
     if request.local {
         link.repeat(Policy::Prompt, async |link| read_local(link, request).await).await
     } else {
@@ -25,20 +26,20 @@ pub async fn read(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Resul
     }
 }
 
-async fn read_local(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+async fn read_local(link: &mut Link, request: &v1::ValuesRequest) -> CallResult<Found> {
     let (mut values, mut doubt) = read_pages(link, request).await?;
     if values.is_empty() && doubt.is_some() {
         settle(link, link.patience()).await?;
         (values, doubt) = read_pages(link, request).await?;
     }
 
-    if let Some(doubt) = doubt {
-        anyhow::ensure!(!values.is_empty(), doubt);
+    match doubt {
+        Some(doubt) if values.is_empty() => Err(doubt.into()),
+        _ => Ok((values, doubt)),
     }
-    Ok((values, doubt))
 }
 
-async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Result<Found> {
+async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> CallResult<Found> {
     let mut page = first_page(link, request).await?;
     let doubt = doubt_in(&page);
     let mut values = page.values;
@@ -57,7 +58,7 @@ async fn read_pages(link: &mut Link, request: &v1::ValuesRequest) -> anyhow::Res
 async fn first_page(
     link: &mut Link,
     request: &v1::ValuesRequest,
-) -> anyhow::Result<v1::ValuesResponse> {
+) -> CallResult<v1::ValuesResponse> {
     let now = Instant::now();
     let patient_until = link.patience().deadline().map_or(now, |limit| now + (limit - now) / 2);
     // The rest of the time is for the answer, or for the reason why there is none.
@@ -80,7 +81,7 @@ async fn first_page(
     }
 }
 
-async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::ValuesResponse> {
+async fn ask(link: &mut Link, request: v1::ValuesRequest) -> CallResult<v1::ValuesResponse> {
     if !request.local {
         return ask_members(link, request).await;
     }
@@ -93,7 +94,7 @@ async fn ask(link: &mut Link, request: v1::ValuesRequest) -> anyhow::Result<v1::
 async fn ask_members(
     link: &mut Link,
     request: v1::ValuesRequest,
-) -> anyhow::Result<v1::ValuesResponse> {
+) -> CallResult<v1::ValuesResponse> {
     let agent = link.agent.clone();
     let mut calls = agent.calls.clone();
 
@@ -111,7 +112,7 @@ async fn ask_members(
     match answer {
         Err(status) if Failure::of(&status) == Failure::RefusedForNow => {
             let reason = Explanation::from(&status).with_remedy(Awaited::Current.local_way());
-            Err(Postponed(reason).into())
+            Err(Fault::Postponed.because(reason))
         }
         Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
         answer => Ok(link.check(answer)?.into_inner()),

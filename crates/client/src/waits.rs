@@ -8,11 +8,12 @@ use crate::{
         readiness::Subject,
         v1::{self, member::State},
     },
-    calls::{CHECK_BACKOFF, CHECK_DELAY, TimedOut, ask, members, status},
+    calls::{CHECK_BACKOFF, CHECK_DELAY, ask, members, status},
     connection::Agent,
     connector::Connector,
     doubt::doubt_of,
     explanation::{Explanation, MAY_TAKE_EFFECT},
+    fault::{CallError, Fault, WorkError},
     link::Patience,
     text::first_names,
     under_lock::runs_under_lock,
@@ -122,11 +123,11 @@ impl Wait {
     }
 
     /// Fails if `work` exceeds the time limit, if there is one.
-    pub async fn within<T>(
+    pub async fn within<T, E: WorkError>(
         &self,
         limit: Option<Duration>,
-        work: impl Future<Output = anyhow::Result<T>>,
-    ) -> anyhow::Result<T> {
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
         let Some(limit) = limit else { return work.await };
         let (ended, cause) = self.race(limit, work).await;
 
@@ -136,8 +137,10 @@ impl Wait {
             None => self.timed_out(limit).into(),
         };
         // A pipe notices the limit itself, so that it can name its lines.
-        if let Some((TimedOut(text), cause)) = error.downcast_mut().zip(cause) {
-            *text = format!("{text}; {cause}");
+        if let Some((call, cause)) = error.call_mut().zip(cause)
+            && matches!(call.kind(), Fault::TimedOut | Fault::TooFewNodes(_))
+        {
+            call.append(&cause);
         }
         Err(error)
     }
@@ -187,9 +190,13 @@ impl Wait {
         (ended.ok(), cause)
     }
 
-    fn timed_out(&self, limit: Duration) -> TimedOut {
+    fn timed_out(&self, limit: Duration) -> CallError {
         let text = format!("no answer within {limit:?}");
-        TimedOut(if self.awaited.is_read() { text } else { format!("{text}; {MAY_TAKE_EFFECT}") })
+        Fault::TimedOut.because(if self.awaited.is_read() {
+            text
+        } else {
+            format!("{text}; {MAY_TAKE_EFFECT}")
+        })
     }
 
     /// Tells the user why the call waits, and again whenever the cause changes.

@@ -5,20 +5,19 @@
 mod backlog;
 mod pipe;
 
-pub use crate::explanation::Conflict;
-
 use crate::{
     Version,
     api::{
         Failure, Reply, conflict_in,
         v1::{self, retain_request::Condition},
     },
-    calls::{TimedOut, long_call},
-    connection::{Agent, NoAgent, is_unsent},
+    calls::long_call,
+    connection::{Agent, is_unsent},
     explanation::Explanation,
-    link::{ANSWER_MARGIN, Link, Patience, Policy, Postponed, Retry},
+    fault::{CallError, CallResult, Fault, WorkError},
+    link::{ANSWER_MARGIN, Link, Patience, Policy, Retry},
     series::Series,
-    under_lock::{Expired, UnderLock},
+    under_lock::UnderLock,
     waits::Awaited,
 };
 use backlog::Backlog;
@@ -194,7 +193,7 @@ impl Writer {
     }
 
     /// The last attempt may have been refused, although an earlier one has taken effect.
-    pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+    pub fn explain<E: WorkError>(&self, error: E) -> E {
         let lacks_answer =
             self.channel.changes_value() && self.may_have_sent() && !self.has_answers();
         if !lacks_answer && self.series().in_doubt() == 0 {
@@ -202,8 +201,9 @@ impl Writer {
         }
 
         // The caller would conclude from a conflict that nothing has changed.
-        let error = if error.is::<Conflict>() { anyhow::anyhow!(LATE_CONFLICT) } else { error };
-        error.context("the outcome is unknown")
+        let is_conflict = matches!(error.fault(), Some(Fault::Conflict(_)));
+        let error = if is_conflict { Fault::Other.because(LATE_CONFLICT).into() } else { error };
+        error.after("the outcome is unknown".into())
     }
 
     pub async fn send_one(
@@ -211,7 +211,7 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         payload: Bytes,
-    ) -> anyhow::Result<Receipt> {
+    ) -> CallResult<Receipt> {
         let attempt = async |link: &mut Link| {
             self.prepare(link).await?;
             self.attempt(link, listener, payload.clone()).await
@@ -234,7 +234,7 @@ impl Writer {
 
     /// Learns whether the agent can recognize a repetition. This also finds a connection that has ended, on which a
     /// write would have an unknown outcome.
-    async fn prepare(&self, link: &mut Link) -> anyhow::Result<()> {
+    async fn prepare(&self, link: &mut Link) -> CallResult<()> {
         let status = if matches!(self.channel, Channel::Order) {
             link.local_status().await?
         } else {
@@ -247,23 +247,23 @@ impl Writer {
     }
 
     /// Converts the error of a call with this many messages, and decides whether they are sent again.
-    fn check<T>(&self, link: &Link, answer: Result<T, Status>, count: u64) -> anyhow::Result<T> {
+    fn check<T>(&self, link: &Link, answer: Result<T, Status>, count: u64) -> CallResult<T> {
         match answer {
             Err(status) if self.series().on_failure(&status, count) => Err(link.postpone(&status)),
-            Err(status) if let Some(conflict) = self.conflict(&status) => Err(conflict.into()),
+            Err(status) if let Some(conflict) = self.conflict(&status) => Err(conflict),
             Err(status) if Failure::of(&status) == Failure::RefusedForNow => {
                 let local_way = self.channel.awaited().local_way();
-                Err(Postponed(Explanation::from(&status).with_remedy(local_way)).into())
+                Err(Fault::Postponed.because(Explanation::from(&status).with_remedy(local_way)))
             }
             answer => link.check_write(answer),
         }
     }
 
-    fn conflict(&self, status: &Status) -> Option<Conflict> {
+    fn conflict(&self, status: &Status) -> Option<CallError> {
         let Channel::Topic { topic, .. } = &self.channel else { return None };
 
         let version = conflict_in(status)?.and_then(|bytes| Version::from_bytes(&bytes));
-        Some(Conflict::new(topic.as_str(), version))
+        Some(CallError::conflict(topic.as_str(), version))
     }
 
     /// Sends one message with a call of its own.
@@ -272,17 +272,21 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         payload: Bytes,
-    ) -> anyhow::Result<Receipt> {
+    ) -> CallResult<Receipt> {
         let mut receipt = loop {
             match self.call(link, listener, payload.clone()).await {
-                Err(error) if error.is::<Expired>() && self.under_lock().forget_released() => {}
+                Err(error)
+                    if error.is_due_to(&Fault::LockLost) && self.under_lock().forget_released() => {
+                }
                 answered => break answered?,
             }
         };
         self.finish(std::slice::from_mut(&mut receipt), listener).await;
 
-        let reason = "too few agents confirmed the message in time; it keeps spreading";
-        anyhow::ensure!(receipt.reach.as_ref().is_none_or(|it| it.enough), TimedOut(reason.into()));
+        if let Some(reach) = receipt.reach.take_if(|it| !it.enough) {
+            let reason = "too few agents confirmed the message in time; it keeps spreading";
+            return Err(Fault::TooFewNodes(reach.into()).because(reason));
+        }
         Ok(receipt)
     }
 
@@ -291,7 +295,7 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         payload: Bytes,
-    ) -> anyhow::Result<Receipt> {
+    ) -> CallResult<Receipt> {
         let mut calls = link.agent.calls.clone();
         let id = Some(self.series().id());
 
@@ -331,7 +335,7 @@ impl Writer {
         message: v1::PublishRequest,
         retention: Retention,
         mode: Mode,
-    ) -> anyhow::Result<v1::RetainRequest> {
+    ) -> CallResult<v1::RetainRequest> {
         let under_lock = self.under_lock();
         let grants = under_lock.grants()?;
 
@@ -367,12 +371,12 @@ impl Writer {
         link: &Link,
         listener: &impl Listener,
         call: impl Future<Output = Reply<T>>,
-    ) -> anyhow::Result<T> {
+    ) -> CallResult<T> {
         self.has_open_call.store(true, Ordering::Relaxed);
         let answer = wait(&link.agent, listener, call).await?;
         if answer.as_ref().is_err_and(is_unsent) {
             self.has_open_call.store(false, Ordering::Relaxed);
-            return Err(link.agent.stopped().into());
+            return Err(link.agent.stopped());
         }
 
         let is_refused = answer.as_ref().is_err_and(|it| !Failure::of(it).is_uncertain());
@@ -389,7 +393,7 @@ async fn wait<T>(
     agent: &Agent,
     listener: &impl Listener,
     call: impl Future<Output = T>,
-) -> Result<T, NoAgent> {
+) -> CallResult<T> {
     let answer = tokio::select! {
         biased;
         answer = long_call(agent, call) => answer,
@@ -398,6 +402,6 @@ async fn wait<T>(
 
     answer.map_err(|silent| {
         let reason = format!("{silent}; it may still deliver the message when it continues");
-        NoAgent(Explanation::from(reason).with_retry(Retry::Never))
+        Fault::NoAgent.because(reason).with_retry(Retry::Never)
     })
 }

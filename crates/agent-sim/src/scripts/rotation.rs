@@ -6,11 +6,11 @@ use crate::{
     millis, secs, trace,
 };
 use roundelay::{Credentials, file};
+use roundelay_agent::web;
 use roundelay_client::{
     api::v1::{self, lock_event::Kind},
     calls::status,
     connection::{Agent, Client, MemberTarget},
-    web,
 };
 use std::{
     future::poll_fn,

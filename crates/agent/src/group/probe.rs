@@ -1,5 +1,6 @@
 //! Asks a member for its state, at the address that its peers use. `doctor` and `force` both judge by this whether it is alive.
 
+use crate::web;
 use roundelay::{
     Credentials,
     host::{
@@ -7,7 +8,7 @@ use roundelay::{
         net::{ConnectError, Lookup, TcpStream, TimeLimit, connect_by_name},
     },
 };
-use roundelay_client::{api::v1, web};
+use roundelay_client::api::v1;
 use roundelay_program::output::without_codes;
 use std::{
     io,

@@ -3,17 +3,18 @@
 //! A delivery outlasts its request. A page that is reloaded asks again with the same id, and gets the result of the running
 //! delivery. A second delivery would put another copy into the queue of the node.
 
-use crate::{messages::Messages, status::StatusSource};
+use crate::{
+    chat::{Draft, Gateway, Mark, Undelivered},
+    messages::Messages,
+    status::StatusSource,
+};
 use futures_util::{
     FutureExt as _, Stream,
     future::{BoxFuture, Shared},
     stream,
 };
 use roundelay::{Delivery, core::id::hash64};
-use roundelay_client::{
-    api::v1::{self, delivery::Kind},
-    chat::{Draft, Gateway, Mark, Undelivered},
-};
+use roundelay_client::api::v1::{self, delivery::Kind};
 use roundelay_program::Shutdown;
 use std::{
     collections::VecDeque,

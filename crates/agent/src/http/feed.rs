@@ -7,6 +7,7 @@ use super::dashboard::update::{
     Delivered, Happened, LOCKS_MAX, Roles, Rumor, State, Story, Update, text,
 };
 use crate::{
+    chat::TEXT_BYTES_MAX,
     message_log::{Cursor, MessageLog},
     options::Options,
     picture::messages::preview,
@@ -16,7 +17,7 @@ use futures_util::{FutureExt, Stream, stream};
 use roundelay::{
     Event, Events, Node, NodeId, PeerState, Rumors, core::stack::Status, holds::Listed,
 };
-use roundelay_client::{api::v1::delivery::Kind, chat::TEXT_BYTES_MAX};
+use roundelay_client::api::v1::delivery::Kind;
 use roundelay_program::files::Peer;
 use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 use tokio::{

@@ -1,10 +1,10 @@
 //! Merges the dashboard updates of all members, so that each of them can show the whole group.
 
 use super::feed::{self, Source};
+use crate::web;
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
 use roundelay::{Credentials, Name, PeerState, core::gossip::MemberState};
-use roundelay_client::web;
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,

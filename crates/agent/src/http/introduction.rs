@@ -1,8 +1,7 @@
 //! Agents identify each other through this page.
 
-use crate::status::StatusSource;
+use crate::{status::StatusSource, web::Introduction};
 use roundelay::{Name, PeerState, host::clock::wall_time};
-use roundelay_client::web::Introduction;
 
 /// Introduces an agent whose node does not run yet.
 pub(crate) fn before_start(name: &Name, knows_group: bool) -> Introduction {

@@ -21,7 +21,7 @@ use crate::{
         router::Stage,
         waiting::Waiting,
     },
-    systemd,
+    systemd, web,
 };
 use futures_util::future::join_all;
 use roundelay::{
@@ -30,10 +30,7 @@ use roundelay::{
     host::net::{Port, find_own_host},
     saved_addresses,
 };
-use roundelay_client::{
-    address::{Address, Host, is_loopback},
-    web,
-};
+use roundelay_client::address::{Address, Host, is_loopback};
 use roundelay_program::{
     Usage,
     files::{Peer, Peers},

@@ -6,6 +6,7 @@ use crate::{
     health::{self, Facts},
     http::{introduction, metrics, protected},
     status::examine,
+    web::INTRODUCTION_PATH,
 };
 use axum::{Json, Router, body::to_bytes, http::StatusCode, routing::get};
 use bytes::Bytes;
@@ -15,7 +16,6 @@ use roundelay::{Credentials, Name, host::thread::spawn_blocking};
 use roundelay_client::{
     api::{Codec, Reply, invalid, unavailable, v1},
     boot,
-    web::INTRODUCTION_PATH,
 };
 use roundelay_program::Shutdown;
 use std::{

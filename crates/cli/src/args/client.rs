@@ -605,7 +605,7 @@ pub(crate) struct AgentTarget {
 impl AgentTarget {
     /// Connects to the agent.
     pub(crate) async fn reach(&self) -> anyhow::Result<Agent> {
-        self.to_target().reach(Patience::Brief).await
+        Ok(self.to_target().reach(Patience::Brief).await?)
     }
 
     /// Returns the flags that make another command use the same agent.

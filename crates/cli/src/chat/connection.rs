@@ -2,14 +2,15 @@
 //! exited, the chat connects again.
 
 use crate::{commands::calls, report::MemberLine};
+use roundelay_agent::chat::{Draft, Undelivered};
 use roundelay_client::{
     api::{
         obstacle::missing,
         random_series,
         v1::{OrderWait, delivery::Kind},
     },
-    chat::{Draft, Undelivered},
-    connection::{Agent, NoAgent},
+    connection::Agent,
+    fault::{Fault, WorkError as _},
     link::{Link, Patience, Policy, Target},
     streams::{BATCH_MAX, Batch, Item, Notice, order},
 };
@@ -129,7 +130,7 @@ impl Session {
     async fn read(&self, mut source: order::Source<Item>, mut link: Link) -> anyhow::Result<()> {
         link.repeat_with(Policy::Open, &mut source, async |source, link| {
             let Err(error) = self.read_connected(source, link).await else { return Ok(()) };
-            let reason = if error.is::<NoAgent>() {
+            let reason = if error.is_due_to(&Fault::NoAgent) {
                 format!("no agent at {} responds", link.agent.address)
             } else {
                 format!("{error:#}")
@@ -139,7 +140,7 @@ impl Session {
             self.update(Update::Disconnected(reason.clone())).await;
 
             // The chat treats every failure of its agent as an outage.
-            Err(NoAgent(reason.into()).into())
+            Err(Fault::NoAgent.because(reason).into())
         })
         .await
     }
@@ -154,7 +155,7 @@ impl Session {
 
         let agent = link.agent.clone();
         tokio::select! {
-            ended = source.attempt(link) => ended,
+            ended = source.attempt(link) => Ok(ended?),
             Err(error) = self.poll_status(&agent) => Err(error),
         }
     }

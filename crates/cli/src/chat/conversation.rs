@@ -8,10 +8,8 @@ use super::{
 };
 use crate::screen::{sanitize, without_emoji_selectors};
 use ratatui::text::Line;
-use roundelay_client::{
-    api::v1::{self, delivery::Kind},
-    chat::Undelivered,
-};
+use roundelay_agent::chat::Undelivered;
+use roundelay_client::api::v1::{self, delivery::Kind};
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,

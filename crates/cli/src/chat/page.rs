@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{classic::unknown_command, report::Role, screen::sanitize};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
-use roundelay_client::chat::TEXT_BYTES_MAX;
+use roundelay_agent::chat::TEXT_BYTES_MAX;
 use roundelay_program::output::{PeerState, escape};
 use std::{collections::VecDeque, ops::ControlFlow};
 use tokio::sync::mpsc::Sender;

@@ -8,7 +8,7 @@ use crate::{
     classic::unknown_command,
     input::{Command, Input},
 };
-use roundelay_client::connection::NoAgent;
+use roundelay_client::fault::Fault;
 use roundelay_program::{
     Shutdown,
     output::{Output, Report},
@@ -50,7 +50,7 @@ pub(super) async fn run(
                 let Some(update) = update else {
                     chat.report_unsent(!has_quit && input.has_commands()).await;
                     let reason = chat.outage.unwrap_or_else(|| LOST_AGENT.into());
-                    return Err(NoAgent(reason.into()).into());
+                    return Err(Fault::NoAgent.because(reason).into());
                 };
                 chat.on_update(update).await;
             }
@@ -60,7 +60,7 @@ pub(super) async fn run(
 
     chat.report_unsent(!has_quit && input.has_commands()).await;
     match chat.outage {
-        Some(reason) if chat.pending > 0 => Err(NoAgent(reason.into()).into()),
+        Some(reason) if chat.pending > 0 => Err(Fault::NoAgent.because(reason).into()),
         _ if chat.has_failed => Ok(ExitCode::FAILURE),
         _ => Ok(ExitCode::SUCCESS),
     }

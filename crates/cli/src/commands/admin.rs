@@ -7,7 +7,6 @@ use super::{
 use crate::{
     args::client::{Call, Leave, Locks, Members, WatchArgs},
     exit::{self, catch},
-    failure::TimedOut,
     report::{Answer, Detail, LockLine, MemberList},
 };
 use anyhow::Context as _;
@@ -16,6 +15,7 @@ use roundelay::{LockName, backoff::Backoff};
 use roundelay_client::{
     api::{Failure, v1},
     connection::Agent,
+    fault::Fault,
     link::{Patience, RESTART_MAX},
     waits::Awaited,
 };
@@ -137,7 +137,7 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
         let v1::StatusResponse { node, view, .. } = timeout(RESTART_MAX, joined).await.map_err(|_| {
             let text = "the agent has given up its own group, but is not in the other one yet; it keeps trying, \
                         and `roundelay doctor` shows why";
-            TimedOut(text.into())
+            Fault::TimedOut.because(text)
         })?;
 
         output.note(format!("{node} has joined the group (view {view}), and has set its former data aside")).await;
@@ -188,7 +188,7 @@ async fn follow_drain(
         if Failure::of(&status) == Failure::Refused(Code::Aborted) {
             return anyhow::anyhow!("the drain was cancelled, so the agent stays in its group");
         }
-        agent.explain(&status)
+        agent.explain(&status).into()
     };
     let mut changes = agent.calls.clone().drain(request).await.map_err(explain)?.into_inner();
 

@@ -4,12 +4,10 @@ pub(crate) use roundelay_client::calls::{
     POLL, ask, limited_call, long_call, members, response, status,
 };
 
-use crate::{
-    args::client::{AgentTarget, Call},
-    failure::TimedOut,
-};
+use crate::args::client::{AgentTarget, Call};
 use roundelay_client::{
     connection::Agent,
+    fault::Fault,
     link::{Link, Notice, Patience, Policy},
     waits::{Awaited, Wait},
 };
@@ -115,7 +113,7 @@ pub(crate) async fn for_at_most<T>(
     let Some(limit) = limit else { return work.await };
     timeout(limit, work)
         .await
-        .map_err(|_| TimedOut("the time given with --timeout is over".into()))?
+        .map_err(|_| Fault::TimedOut.because("the time given with --timeout is over"))?
 }
 
 /// Connects to the agent, and reports outages on stderr.
@@ -127,5 +125,5 @@ pub(super) async fn open_link(
     let writers = output.log_writers();
     // An error means that nobody reads stderr.
     let notify = move |notice: Notice<'_>| drop(writeln!(writers(), "{}", log::note(notice.text)));
-    Link::open(target.to_target(), patience, notify).await
+    Ok(Link::open(target.to_target(), patience, notify).await?)
 }

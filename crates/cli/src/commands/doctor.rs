@@ -49,5 +49,5 @@ pub(crate) async fn diagnose(
     request: v1::DiagnoseRequest,
 ) -> anyhow::Result<v1::Diagnosis> {
     let reply = timeout(CHECK_TIMEOUT, agent.calls.clone().diagnose(request)).await;
-    response(agent, reply.map_err(|_| agent.silent())?)
+    Ok(response(agent, reply.map_err(|_| agent.silent())?)?)
 }

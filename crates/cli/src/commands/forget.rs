@@ -31,7 +31,7 @@ async fn forget(names: Vec<String>, agent: &Agent, output: &Output) -> anyhow::R
             Err(error) if concerns_one_name(&error) => {
                 refusals.push(format!("cannot forget {name}: {}", error.message()));
             }
-            Err(error) => return Err(agent.explain(&error)),
+            Err(error) => return Err(agent.explain(&error).into()),
         }
     }
 

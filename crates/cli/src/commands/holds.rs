@@ -14,10 +14,9 @@ use anyhow::{Context as _, anyhow};
 use roundelay::holds::HoldId;
 use roundelay_client::{
     api::{obstacle::obstacle, v1},
-    connection::NoAgent,
-    explanation::Lost,
+    fault::{Fault, WorkError as _},
     holds::LockChange,
-    link::{ANSWER_MARGIN, Link, Patience, Postponed, RESTART_MAX},
+    link::{ANSWER_MARGIN, Link, Patience, RESTART_MAX},
     waits::{Awaited, Wait},
 };
 use roundelay_program::{
@@ -45,7 +44,9 @@ pub(super) async fn show(Holds { call }: Holds) -> anyhow::Result<ExitCode> {
     repeat_with_agent(&call, Awaited::Answer, async |agent, output| {
         let status = calls::status(agent).await?;
         if let Some(reason) = obstacle(&status) {
-            return Err(Postponed(format!("the state of holds is unknown: {reason}").into()).into());
+            return Err(Fault::Postponed
+                .because(format!("the state of holds is unknown: {reason}"))
+                .into());
         }
         output.report(Answer::Holds(status.holds.unwrap_or_default().into())).await;
         Ok(())
@@ -56,7 +57,11 @@ pub(super) async fn show(Holds { call }: Holds) -> anyhow::Result<ExitCode> {
 
 /// Gives a call that the agent has put off the exit code of a missing agent. Code 1 would say that there is no such hold.
 pub(super) fn as_unavailable(error: anyhow::Error) -> anyhow::Error {
-    if error.is::<Postponed>() { NoAgent(format!("{error:#}").into()).into() } else { error }
+    if error.is_due_to(&Fault::Postponed) {
+        Fault::NoAgent.because(format!("{error:#}")).into()
+    } else {
+        error
+    }
 }
 
 /// Acquires a detached hold, and prints its id.
@@ -87,7 +92,7 @@ async fn renew_in_time(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::R
 
     wait.finish_or_explain(limit, Box::pin(renew(args, id, reporter))).await.map_err(|cause| {
         let reason = cause.unwrap_or("the group has not confirmed it in time".into());
-        NoAgent(format!("cannot renew the lock {}: {reason}", args.name).into())
+        Fault::NoAgent.because(format!("cannot renew the lock {}: {reason}", args.name))
     })?
 }
 
@@ -100,11 +105,11 @@ async fn renew(args: &Lock, id: HoldId, reporter: Reporter) -> anyhow::Result<Ex
 
     let answer = LockChange::default().renew(&mut link, args.name.as_str(), &id.to_string()).await;
     let hold = match answer {
-        Err(error) if error.is::<Lost>() => {
+        Err(error) if matches!(error.fault(), Some(Fault::NotHeld | Fault::Broken)) => {
             reporter.error(&format!("{}: {error}", failure()));
             return Ok(ExitCode::from(args.lost_exit_code));
         }
-        answer => answer.map_err(as_unavailable).with_context(failure)?,
+        answer => answer.map_err(|error| as_unavailable(error.into())).with_context(failure)?,
     };
 
     let report = LockReport::Renewed(hold.into());

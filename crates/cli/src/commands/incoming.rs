@@ -91,7 +91,7 @@ impl Source<'_> {
         match self {
             Self::Rumors(args) => {
                 let options = rumors::Options { once, ..subscription(args) };
-                rumors::read(options, link, saved, sender).await
+                Ok(rumors::read(options, link, saved, sender).await?)
             }
             Self::Order(args) => {
                 let options = order::Options {
@@ -101,7 +101,7 @@ impl Source<'_> {
                     place: path,
                     batch_max: batch_max(&args.receive),
                 };
-                order::Source::new(options, saved, sender).read(link).await
+                Ok(order::Source::new(options, saved, sender).read(link).await?)
             }
             Self::Members => members::read(link, sender).await,
         }

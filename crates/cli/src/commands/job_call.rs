@@ -12,8 +12,8 @@ use roundelay_client::{
         jobs::Withheld,
         v1::{self, job::Origin},
     },
-    connection::Misconfigured,
-    locking::{Holder, NotRun},
+    fault::{CallError, Fault, WorkError as _},
+    locking::Holder,
 };
 use roundelay_program::Usage;
 use std::{
@@ -167,12 +167,15 @@ pub(super) fn check_schedule(
 /// Names the time that `--repeat` loses by an error, because nobody sees the exit code of its calls.
 pub(super) fn report_dropped(
     call: Option<&Request>,
-    error: &anyhow::Error,
+    error: &CallError,
     args: &Lock,
     reporter: Reporter,
 ) {
-    let call =
-        call.filter(|call| call.repeats && !error.is::<NotRun>() && !error.is::<Misconfigured>());
+    let is_deliberate = matches!(
+        error.fault(),
+        Some(Fault::NotDue(_) | Fault::Withheld(_) | Fault::Misconfigured | Fault::NeedsKey)
+    );
+    let call = call.filter(|call| call.repeats && !is_deliberate);
     let Some((scheduled_ms, schedule)) = call.and_then(|it| it.scheduled_ms().zip(it.schedule()))
     else {
         return;
@@ -200,48 +203,47 @@ pub(super) fn report_previous(run: v1::Run, args: &Lock, reporter: Reporter) {
     }
 }
 
-/// Reports the reason, and returns the exit code.
-pub(super) fn conclude(not_run: &NotRun, args: &Lock, reporter: Reporter) -> u8 {
-    let lock = args.name.to_string();
-    let job = job_name(args);
-
-    let (report, code) = match not_run {
-        NotRun::Skipped(success) => {
-            let success = v1::Run::clone(success).into();
-            (LockReport::Skipped { lock, job, success }, args.job.skipped_exit_code)
-        }
-        NotRun::Withheld(reason, message) => {
-            let is_expected =
-                matches!(reason, Withheld::Paused | Withheld::New | Withheld::Settled);
-            let code =
-                if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code };
-            let report = LockReport::Withheld {
-                lock,
-                job,
-                reason: reason.word(),
-                message: message.to_string(),
-            };
-            (report, code)
-        }
-    };
-
-    let is_awaited = args.job.repeat && !args.job.catch_up;
-    if !(args.job.quiet && is_routine(not_run, is_awaited)) {
-        reporter.announce(&report);
+/// Reports that the job has already succeeded, and returns the exit code.
+pub(super) fn conclude_not_due(success: &v1::Run, args: &Lock, reporter: Reporter) -> u8 {
+    if !(args.job.quiet && success.mismatch.is_empty()) {
+        let lock = args.name.to_string();
+        reporter.announce(&LockReport::Skipped {
+            lock,
+            job: job_name(args),
+            success: success.clone().into(),
+        });
     }
-    code
+    args.job.skipped_exit_code
+}
+
+/// Reports why the job does not run, and returns the exit code.
+pub(super) fn conclude_withheld(
+    reason: Withheld,
+    message: String,
+    args: &Lock,
+    reporter: Reporter,
+) -> u8 {
+    let is_awaited = args.job.repeat && !args.job.catch_up;
+    if !(args.job.quiet && is_routine(reason, is_awaited)) {
+        let lock = args.name.to_string();
+        reporter.announce(&LockReport::Withheld {
+            lock,
+            job: job_name(args),
+            reason: reason.word(),
+            message,
+        });
+    }
+
+    let is_expected = matches!(reason, Withheld::Paused | Withheld::New | Withheld::Settled);
+    if is_expected { args.job.skipped_exit_code } else { args.conflict_exit_code }
 }
 
 /// Returns whether `--quiet` hides a reason. It never hides that a time which `--repeat` has awaited gets no run.
-fn is_routine(not_run: &NotRun, is_awaited: bool) -> bool {
-    match not_run {
-        NotRun::Skipped(success) => success.mismatch.is_empty(),
-        NotRun::Withheld(Withheld::Paused, _) => true,
-        NotRun::Withheld(Withheld::New | Withheld::Settled, _) => !is_awaited,
-        NotRun::Withheld(
-            Withheld::Exhausted | Withheld::Broken | Withheld::Late | Withheld::Tried,
-            _,
-        ) => false,
+fn is_routine(reason: Withheld, is_awaited: bool) -> bool {
+    match reason {
+        Withheld::Paused => true,
+        Withheld::New | Withheld::Settled => !is_awaited,
+        Withheld::Exhausted | Withheld::Broken | Withheld::Late | Withheld::Tried => false,
     }
 }
 
@@ -251,7 +253,9 @@ mod tests {
 
     #[test]
     fn quiet_hides_a_settled_time_only_at_the_start() {
-        let settled = NotRun::Withheld(Withheld::Settled, "".into());
-        assert_eq!([false, true].map(|is_awaited| is_routine(&settled, is_awaited)), [true, false]);
+        assert_eq!(
+            [false, true].map(|is_awaited| is_routine(Withheld::Settled, is_awaited)),
+            [true, false]
+        );
     }
 }

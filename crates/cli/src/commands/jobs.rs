@@ -70,7 +70,7 @@ async fn forget_job(link: &Link, name: &str) -> anyhow::Result<&'static str> {
     let mut calls = link.agent.calls.clone();
     let reply =
         long_call(&link.agent, calls.forget_job(v1::ForgetJobRequest { lock: name.into() }));
-    let reply = reply.await.map_err(|silent| Retry::Never.mark(silent.into()))?;
+    let reply = reply.await.map_err(|silent| silent.with_retry(Retry::Never))?;
 
     link.check_write(reply).with_context(|| format!("cannot forget {name}"))?;
     Ok(

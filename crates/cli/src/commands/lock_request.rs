@@ -17,7 +17,8 @@ use roundelay_client::{
         v1,
     },
     connection::Agent,
-    locking::{NotRun, Options, Refused, Request, Waiter},
+    fault::{CallError, Fault, WorkError as _},
+    locking::{Options, Request, Waiter},
     waits::{LOCK, is_enclosing_lock},
 };
 use roundelay_program::{
@@ -88,7 +89,7 @@ impl Waiter for Explainer {
         }
     }
 
-    fn on_outage(&self, error: &anyhow::Error) {
+    fn on_outage(&self, error: &CallError) {
         self.print_waiting(&format!(": {error}; trying again"));
     }
 
@@ -154,17 +155,22 @@ pub(super) fn conclude(
     reporter: Reporter,
 ) -> anyhow::Result<ExitCode> {
     match ended {
-        Err(ref error) if let Some(refused) = error.downcast_ref::<Refused>() => {
-            let reason = if refused.is_busy && is_reentrant(args) {
+        Err(ref error)
+            if let Some(fault @ (Fault::LockBusy | Fault::LockRefused(_))) = error.fault() =>
+        {
+            let reason = if *fault == Fault::LockBusy && is_reentrant(args) {
                 format!("{SELF_DEADLOCK}; lock only once")
             } else {
-                refused.to_string()
+                error.to_string()
             };
             reporter.error(&format!("cannot acquire the lock {}: {reason}", args.name));
             Ok(ExitCode::from(args.conflict_exit_code))
         }
-        Err(ref error) if let Some(not_run) = error.downcast_ref::<NotRun>() => {
-            Ok(job_call::conclude(not_run, args, reporter).into())
+        Err(ref error) if let Some(Fault::NotDue(success)) = error.fault() => {
+            Ok(job_call::conclude_not_due(success, args, reporter).into())
+        }
+        Err(ref error) if let Some(Fault::Withheld(reason)) = error.fault() => {
+            Ok(job_call::conclude_withheld(*reason, error.to_string(), args, reporter).into())
         }
         Err(error) if reporter.format == Format::Json => {
             reporter.error(&error_text(&error));

@@ -168,7 +168,8 @@ impl Command {
             self.printer.output.stderr_line("warning: the message is empty").await;
         }
 
-        self.writer.send_one(link, &self.printer, payload).await.map(drop)
+        self.writer.send_one(link, &self.printer, payload).await?;
+        Ok(())
     }
 
     async fn write_lines(&self, link: &mut Link) -> anyhow::Result<()> {
@@ -188,7 +189,7 @@ impl Command {
                 is_protected = false;
                 output.stderr_line(LONG_PIPE).await;
             }
-            Ok(batch)
+            anyhow::Ok(batch)
         };
         self.writer.send_lines(link, &self.printer, next_lines).await?;
 

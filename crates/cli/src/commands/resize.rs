@@ -6,7 +6,7 @@ use crate::{
     report::{AgentStatus, Answer, SizeLine},
 };
 use anyhow::{Context as _, bail};
-use roundelay_client::{api::v1, link::Postponed, waits::Awaited};
+use roundelay_client::{api::v1, fault::Fault, waits::Awaited};
 use std::process::ExitCode;
 
 pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCode> {
@@ -20,14 +20,16 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
         }
 
         if list.view == 0 && status.view.is_some() {
-            bail!(Postponed(
-                "no member of the group has answered; `roundelay doctor` shows why".into()
-            ));
+            bail!(
+                Fault::Postponed
+                    .because("no member of the group has answered; `roundelay doctor` shows why")
+            );
         }
         let Some(current) = list.size.filter(|_| list.view > 0) else {
-            bail!(Postponed(
-                "the agent is not in a group yet; `roundelay doctor` shows why".into()
-            ));
+            bail!(
+                Fault::Postponed
+                    .because("the agent is not in a group yet; `roundelay doctor` shows why")
+            );
         };
 
         if let Some(size) = size {
@@ -35,8 +37,8 @@ pub(super) async fn run(Resize { size, call }: Resize) -> anyhow::Result<ExitCod
             response(agent, reply).context("cannot resize the group")?;
         } else if !status.quorum {
             // The majority may have changed the size.
-            bail!(Postponed(
-                "no majority of the group is reachable; `roundelay doctor` says what to do".into()
+            bail!(Fault::Postponed.because(
+                "no majority of the group is reachable; `roundelay doctor` says what to do"
             ));
         }
 

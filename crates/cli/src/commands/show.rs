@@ -209,7 +209,7 @@ impl<F: AsyncFn(&Agent) -> anyhow::Result<Answer>> Printer<'_, F> {
 async fn settled_doubt(link: &mut Link) -> anyhow::Result<Option<Reason>> {
     let status = settle(link, link.patience()).await?;
     match doubt_of(&status, Subject::Group) {
-        Some(doubt) if unconfirmed(&status).is_some() => Err(refusal(&status, doubt)),
+        Some(doubt) if unconfirmed(&status).is_some() => Err(refusal(&status, doubt).into()),
         doubt => Ok(doubt),
     }
 }

@@ -44,7 +44,7 @@ impl Snapshot {
         let has_group = has_group(&status);
 
         let (list, diagnosis, work) = tokio::try_join!(
-            calls::members(agent),
+            async { anyhow::Ok(calls::members(agent).await?) },
             Box::pin(diagnose(agent, v1::DiagnoseRequest { brief: true, recent: true })),
             async {
                 if has_group { Box::pin(Work::read(agent)).await.map(Some) } else { Ok(None) }

@@ -2,32 +2,23 @@
 
 use crate::{
     Version,
-    api::v1::Reason,
-    calls::TimedOut,
-    connection::{Misconfigured, NoAgent, Unsupported},
-    explanation::{Conflict, Explanation, Lost},
-    link::Postponed,
-    locking::Refused,
-    under_lock::Expired,
+    fault::{CallError, Fault},
 };
 use std::{
     error::Error as StdError,
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
-    sync::Arc,
 };
+use tonic::Code;
 
 /// The reason why a call has failed. Its text says what to do.
 ///
 /// Its [`source`](StdError::source) is the error of the system or the answer of the agent, if there is one. Errors are
 /// equal if they have the same kind and text.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct Error {
-    kind: ErrorKind,
-    text: String,
-    version: Option<Box<Version>>,
-    source: Option<Arc<dyn StdError + Send + Sync>>,
+    call: CallError,
 }
 
 /// The kind of an [`Error`].
@@ -56,64 +47,89 @@ pub enum ErrorKind {
 impl Error {
     /// Returns the kind of this error.
     pub fn kind(&self) -> ErrorKind {
-        self.kind
+        if self.call.may_take_effect() {
+            return ErrorKind::UnknownOutcome;
+        }
+
+        match self.call.kind() {
+            Fault::Misconfigured | Fault::NeedsKey | Fault::Unsupported => ErrorKind::Invalid,
+            // Only the caller knows whether its request changes anything, and so has an unknown outcome.
+            Fault::NoAgent | Fault::Postponed | Fault::Doubt(_) | Fault::Undecided => {
+                ErrorKind::Unavailable
+            }
+            Fault::Refused(code) | Fault::LockRefused(code) => kind_of_refusal(*code),
+            Fault::TimedOut | Fault::TooFewNodes(_) => ErrorKind::TimedOut,
+            Fault::Conflict(_) => ErrorKind::Conflict,
+            Fault::LockBusy => ErrorKind::Busy,
+            Fault::LockLost | Fault::NotHeld | Fault::Broken => ErrorKind::Lost,
+            Fault::NotDue(_) | Fault::Withheld(_) | Fault::Other => ErrorKind::Other,
+        }
     }
 
     /// Returns the current version of the value after a [`Conflict`](ErrorKind::Conflict), unless the topic has no value.
     pub fn version(&self) -> Option<Version> {
-        self.version.as_deref().copied()
+        let Fault::Conflict(version) = self.call.kind() else { return None };
+        version.as_deref().copied()
     }
 
-    pub(super) fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), version: None, source: None }
+    pub(super) fn of(error: impl Into<CallError>) -> Self {
+        Self { call: error.into() }
     }
 
     pub(super) fn invalid(text: impl Into<String>) -> Self {
-        Self::new(ErrorKind::Invalid, text)
+        Self::of(CallError::misconfigured(text.into()))
     }
 
-    pub(super) fn of(error: impl Into<anyhow::Error>) -> Self {
-        let error = error.into();
-        let Explanation { for_program: text, kind, cause, .. } = Explanation::of(&error);
-
-        let kind = match error.downcast_ref::<Refused>() {
-            Some(refused) if refused.is_busy => ErrorKind::Busy,
-            _ if error.is::<Lost>() || error.is::<Expired>() => ErrorKind::Lost,
-            _ if error.is::<Conflict>() => ErrorKind::Conflict,
-            _ if let Some(kind) = kind => kind,
-            _ if error.is::<Misconfigured>() || error.is::<Unsupported>() => ErrorKind::Invalid,
-            _ if error.is::<NoAgent>() || error.is::<Postponed>() || error.is::<Reason>() => {
-                ErrorKind::Unavailable
-            }
-            _ if error.is::<TimedOut>() => ErrorKind::TimedOut,
-            _ => ErrorKind::Other,
-        };
-
-        let version = error.downcast_ref::<Conflict>().and_then(|it| it.version).map(Box::new);
-        let source = cause.or_else(|| Some(Arc::new(error.downcast::<std::io::Error>().ok()?)));
-        Self { kind, text, version, source }
+    /// Notes that the request may take effect.
+    pub(super) fn uncertain(self) -> Self {
+        Self::of(self.call.uncertain())
     }
 
-    pub(super) fn with_kind(self, kind: ErrorKind) -> Self {
-        Self { kind, ..self }
+    fn text(&self) -> &str {
+        &self.call.reason().for_program
+    }
+}
+
+fn kind_of_refusal(code: Code) -> ErrorKind {
+    match code {
+        Code::InvalidArgument
+        | Code::FailedPrecondition
+        | Code::NotFound
+        | Code::AlreadyExists
+        | Code::OutOfRange
+        | Code::PermissionDenied => ErrorKind::Invalid,
+        Code::DeadlineExceeded => ErrorKind::TimedOut,
+        _ => ErrorKind::Other,
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(self.text())
+    }
+}
+
+// A `main` that returns this error prints this form, which must not have the text for commands.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Error")
+            .field("kind", &self.kind())
+            .field("text", &self.text())
+            .field("version", &self.version())
+            .field("source", &self.source())
+            .finish()
     }
 }
 
 impl StdError for Error {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        Some(self.source.as_deref()?)
+        Some(self.call.reason().cause.as_deref()?)
     }
 }
 
 impl PartialEq for Error {
     fn eq(&self, other: &Self) -> bool {
-        self.kind == other.kind && self.text == other.text
+        self.kind() == other.kind() && self.text() == other.text()
     }
 }
 

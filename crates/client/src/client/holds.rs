@@ -2,8 +2,9 @@
 
 use super::{log, non_empty};
 use crate::{
-    Client, Error, ErrorKind, LockBuilder,
+    Client, Error, LockBuilder,
     api::{user_name, v1},
+    fault::{CallResult, Fault},
     holds::{LockChange, unreachable_holder},
     link::{Link, Patience},
     waits::Awaited,
@@ -78,7 +79,7 @@ impl AcquireBuilder {
         Self::new(self.lock.note(note))
     }
 
-    async fn acquire(self) -> anyhow::Result<Hold> {
+    async fn acquire(self) -> CallResult<Hold> {
         let (_, hold) = self.lock.request(true)?.until_detached().await?;
         Ok(to_hold(hold))
     }
@@ -115,7 +116,7 @@ impl BreakBuilder {
 
         if let Some(holder) = unreachable.first() {
             let text = unreachable_holder(&lock, &holder.member);
-            return Err(Error::new(ErrorKind::UnknownOutcome, text));
+            return Err(Error::of(Fault::Undecided.because(text)).uncertain());
         }
         Ok(broken.into_iter().map(to_holder).collect())
     }
@@ -144,14 +145,14 @@ pub(super) async fn release(client: &Client, name: String, id: String) -> Result
 /// Makes a change on the connection for locks, within the time limit.
 async fn change<T>(
     client: &Client,
-    work: impl for<'a> FnOnce(&'a mut LockChange, &'a mut Link) -> BoxFuture<'a, anyhow::Result<T>>,
+    work: impl for<'a> FnOnce(&'a mut LockChange, &'a mut Link) -> BoxFuture<'a, CallResult<T>>,
 ) -> Result<T, Error> {
     let mut change = LockChange::default();
     let link = Link::when_running(client.locks.clone(), Patience::within(client.timeout), log);
     let call = async { work(&mut change, &mut link.await?).await };
 
     match client.wait_for(Awaited::Change, Box::pin(call)).await {
-        Err(error) if change.is_uncertain() => Err(error.with_kind(ErrorKind::UnknownOutcome)),
+        Err(error) if change.is_uncertain() => Err(error.uncertain()),
         answer => answer,
     }
 }

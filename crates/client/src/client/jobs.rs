@@ -5,11 +5,9 @@ use crate::{
     Error, Guard, LockBuilder,
     api::{jobs::default_zone, readiness::Subject, v1},
     calls::ask,
-    connection::Misconfigured,
     doubt::{NOT_CONFIRMED, doubt_of, is_up_to_date, refusal, settle},
-    explanation::Postponed,
+    fault::{CallError, CallResult, Fault},
     link::{Link, Policy, Retry},
-    locking::NotRun,
 };
 use futures_util::future::BoxFuture;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -177,16 +175,19 @@ impl JobBuilder {
                 }
                 // Only a schedule needs a zone.
                 Err(_) if self.job.schedule.is_empty() => {}
-                Err(reason) => return Err(Error::of(Misconfigured::new(reason))),
+                Err(reason) => return Err(Error::of(CallError::misconfigured(reason))),
             }
         }
 
         self.lock.message.job = Some(self.job);
-        match self.lock.acquire().await.map_err(anyhow::Error::downcast) {
-            Ok(guard) => Ok(Turn::Due(guard)),
-            Err(Ok(NotRun::Skipped(success))) => Ok(Turn::Skipped(to_run(*success))),
-            Err(Ok(NotRun::Withheld(_, reason))) => Ok(Turn::Withheld(reason.for_program)),
-            Err(Err(error)) => Err(Error::of(error)),
+        let error = match self.lock.acquire().await {
+            Ok(guard) => return Ok(Turn::Due(guard)),
+            Err(error) => error,
+        };
+        match error.kind() {
+            Fault::NotDue(success) => Ok(Turn::Skipped(to_run(v1::Run::clone(success)))),
+            Fault::Withheld(_) => Ok(Turn::Withheld(error.reason().for_program.clone())),
+            _ => Err(Error::of(error)),
         }
     }
 }
@@ -200,22 +201,23 @@ impl IntoFuture for JobBuilder {
     }
 }
 
-pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Job>> {
+pub(super) async fn list(link: &mut Link) -> CallResult<Vec<Job>> {
     Ok(read(link, "").await?.into_iter().map(to_job).collect())
 }
 
-pub(super) async fn history(link: &mut Link, name: String) -> anyhow::Result<Vec<Run>> {
+pub(super) async fn history(link: &mut Link, name: String) -> CallResult<Vec<Run>> {
     let job = read(link, &name).await?.into_iter().find(|job| job.name == name);
-    let job =
-        job.ok_or_else(|| Misconfigured::new(format!("the agent has no history of a job {name}")))?;
+    let job = job.ok_or_else(|| {
+        CallError::misconfigured(format!("the agent has no history of a job {name}"))
+    })?;
     Ok(job.history.into_iter().map(to_run).collect())
 }
 
-async fn read(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
+async fn read(link: &mut Link, name: &str) -> CallResult<Vec<v1::JobInfo>> {
     link.repeat(Policy::Prompt, async |link| attempt(link, name).await).await
 }
 
-async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>> {
+async fn attempt(link: &mut Link, name: &str) -> CallResult<Vec<v1::JobInfo>> {
     let status = settle(link, link.patience()).await?;
     if let Some(doubt) = doubt_of(&status, Subject::Group) {
         return Err(refusal(&status, doubt));
@@ -225,7 +227,7 @@ async fn attempt(link: &mut Link, name: &str) -> anyhow::Result<Vec<v1::JobInfo>
         let status = link.status().await?;
         return Err(match doubt_of(&status, Subject::Group) {
             Some(doubt) => refusal(&status, doubt),
-            None => Retry::WithinLimit.mark(Postponed(NOT_CONFIRMED.into()).into()),
+            None => Fault::Postponed.because(NOT_CONFIRMED).with_retry(Retry::WithinLimit),
         });
     }
 

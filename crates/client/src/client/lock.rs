@@ -2,9 +2,10 @@
 
 use super::{delay::LockDelay, guards::Registration, jobs::to_run, millis};
 use crate::{
-    Client, Error, ErrorKind, Run,
+    Client, Error, Run,
     api::v1,
     boot,
+    fault::{CallResult, Fault},
     locking::{Holder, Options, Request},
     under_lock::Grant,
 };
@@ -103,7 +104,7 @@ impl LockBuilder {
         self
     }
 
-    pub(super) async fn acquire(self) -> anyhow::Result<Guard> {
+    pub(super) async fn acquire(self) -> CallResult<Guard> {
         let guards = self.client.guards.clone();
         let lock = self.message.lock.clone();
 
@@ -113,7 +114,7 @@ impl LockBuilder {
         Ok(Guard::new(holder, grant, registration))
     }
 
-    pub(super) fn request(self, is_detached: bool) -> anyhow::Result<Request<LockDelay>> {
+    pub(super) fn request(self, is_detached: bool) -> CallResult<Request<LockDelay>> {
         let Self { client, mut message } = self;
         // An agent that drains waits for the outer lock, so it has to grant this one.
         message.nested = client.is_under_lock();
@@ -122,7 +123,7 @@ impl LockBuilder {
         let delay = LockDelay { lock: message.lock.clone(), guards };
         let options =
             Options { message, timeout, is_detached, has_answered: true, is_patient: false };
-        Ok(Request::new(locks, options, delay)?)
+        Request::new(locks, options, delay)
     }
 }
 
@@ -191,7 +192,9 @@ impl Guard {
         });
 
         match &self.state.borrow().lost {
-            Some(reason) => Err(Error::new(ErrorKind::Lost, format!("lost the lock: {reason}"))),
+            Some(reason) => {
+                Err(Error::of(Fault::LockLost.because(format!("lost the lock: {reason}"))))
+            }
             None => Ok(()),
         }
     }
@@ -223,10 +226,8 @@ impl Guard {
     /// Like [`Guard::release`], and records the result of a job: 0 for a success. Otherwise the job may run again.
     pub async fn finish(self, exit_code: u8) -> Result<(), Error> {
         let Some(reason) = self.end(Some(exit_code)).await? else { return Ok(()) };
-        Err(Error::new(
-            ErrorKind::UnknownOutcome,
-            format!("the result may not be recorded: {reason}"),
-        ))
+        let reason = format!("the result may not be recorded: {reason}");
+        Err(Error::of(Fault::Undecided.because(reason)).uncertain())
     }
 
     async fn end(self, exit_code: Option<u8>) -> Result<Option<String>, Error> {

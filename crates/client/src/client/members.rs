@@ -9,6 +9,7 @@ use crate::{
     },
     calls::members,
     doubt::{doubt_of, settle},
+    fault::CallResult,
     link::Link,
 };
 
@@ -56,7 +57,7 @@ pub enum MemberState {
     Unknown,
 }
 
-pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Member>> {
+pub(super) async fn list(link: &mut Link) -> CallResult<Vec<Member>> {
     // The list is most useful when the majority is missing, so any group will do.
     let lacks_group = |status: &v1::StatusResponse| status.view == 0 || status.provisional;
     let mut status = link.status().await?;
@@ -66,7 +67,7 @@ pub(super) async fn list(link: &mut Link) -> anyhow::Result<Vec<Member>> {
 
     match doubt_of(&status, Subject::Group) {
         Some(doubt @ Reason::Stray) => tracing::warn!(target: LOG_TARGET, "{doubt}"),
-        Some(doubt) if lacks_group(&status) => anyhow::bail!(doubt),
+        Some(doubt) if lacks_group(&status) => return Err(doubt.into()),
         _ => {}
     }
     Ok(members(&link.agent).await?.members.into_iter().map(to_member).collect())

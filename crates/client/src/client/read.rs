@@ -1,7 +1,11 @@
 //! The messages and values that a client reads.
 
-use crate::{Version, api::v1, link::Link};
-use anyhow::Context as _;
+use crate::{
+    Version,
+    api::v1,
+    fault::{CallResult, Fault},
+    link::Link,
+};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -74,14 +78,12 @@ impl Delivery {
     }
 }
 
-pub(super) async fn values(
-    link: &mut Link,
-    request: v1::ValuesRequest,
-) -> anyhow::Result<Vec<Value>> {
+pub(super) async fn values(link: &mut Link, request: v1::ValuesRequest) -> CallResult<Vec<Value>> {
     let (values, doubt) = crate::values::read(link, &request).await?;
 
     let to_value = |Message { topic, payload, origin, time, version, .. }| {
-        let version = version.context("the agent has sent a value without a version")?;
+        let version = version
+            .ok_or_else(|| Fault::Other.because("the agent has sent a value without a version"))?;
         Ok(Value { topic, payload, origin, time, version, may_be_old: doubt.is_some() })
     };
     values.into_iter().filter_map(|it| it.message).map(Message::new).map(to_value).collect()

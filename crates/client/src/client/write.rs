@@ -1,8 +1,9 @@
 //! The calls that send messages and change values.
 
 use crate::{
-    Client, Error, ErrorKind, Version,
+    Client, Error, Version,
     api::{series_name, topic},
+    fault::CallResult,
     waits::Wait,
     writer::{Channel, Mode, Receipt, Retention, Writer},
 };
@@ -261,12 +262,12 @@ impl Call {
         })
     }
 
-    async fn run<T>(&self, sending: BoxFuture<'_, anyhow::Result<T>>) -> Result<T, Error> {
+    async fn run<T>(&self, sending: BoxFuture<'_, CallResult<T>>) -> Result<T, Error> {
         let sent = self.wait.within(self.limit, sending).await;
 
         match sent.map_err(|error| self.writer.explain(error)) {
             Err(error) if self.writer.may_have_sent() || self.writer.has_answers() => {
-                Err(Error::of(error).with_kind(ErrorKind::UnknownOutcome))
+                Err(Error::of(error).uncertain())
             }
             sent => sent.map_err(Error::of),
         }

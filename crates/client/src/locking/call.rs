@@ -11,8 +11,9 @@ use crate::{
         v1::{self, lock_event::Kind},
     },
     calls::{long_call, response},
-    connection::{Agent, NoAgent},
+    connection::Agent,
     connector::Connector,
+    fault::{CallResult, Fault, WorkError as _},
     link::{Link, Patience, Policy},
     presence::{self, Presence},
 };
@@ -70,7 +71,7 @@ pub(super) enum CallEvent {
 /// The futures live here, so that a `select!` around [`LockCall::next`] cancels none of them.
 enum State {
     Open(Box<Streaming<v1::LockEvent>>),
-    Connecting(BoxFuture<'static, anyhow::Result<Agent>>),
+    Connecting(BoxFuture<'static, CallResult<Agent>>),
     Calling(BoxFuture<'static, Reply<Streaming<v1::LockEvent>>>),
     Closed,
 }
@@ -278,7 +279,7 @@ impl LockCall {
         self.state = State::Connecting(connecting.boxed());
     }
 
-    fn on_connected(&mut self, connected: anyhow::Result<Agent>) {
+    fn on_connected(&mut self, connected: CallResult<Agent>) {
         // Sharing comes first: if this process were killed after the call, the connection would
         // close under a running command.
         let shared = connected.and_then(|agent| {
@@ -296,7 +297,7 @@ impl LockCall {
                 self.state = State::Calling(async move { calls.lock(request).await }.boxed());
             }
             Err(error) => {
-                self.obstacle = (!error.is::<NoAgent>()).then(|| format!("{error:#}"));
+                self.obstacle = (!error.is_due_to(&Fault::NoAgent)).then(|| format!("{error:#}"));
                 self.connect();
             }
         }

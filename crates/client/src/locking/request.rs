@@ -1,10 +1,7 @@
 //! Requests a lock until the agent grants or refuses it.
 
-pub use crate::explanation::Refused;
-
 use super::{Deadline, Holder, LockCall, greeting::greet};
 use crate::{
-    ErrorKind,
     api::{
         Failure,
         confine::Confine,
@@ -14,10 +11,11 @@ use crate::{
     },
     boot,
     calls::{CHECK_DELAY, long_call},
-    connection::{Agent, Misconfigured, NoAgent},
+    connection::Agent,
     connector::Connector,
-    explanation::{Explanation, Postponed},
-    link::{ANSWER_MARGIN, Link, Notice, Patience, Policy, is_temporary},
+    explanation::Explanation,
+    fault::{CallError, CallResult, Fault, WorkError as _},
+    link::{ANSWER_MARGIN, Link, Notice, Patience, Policy},
     waits::{Awaited, Wait},
 };
 use roundelay::{
@@ -35,15 +33,6 @@ use std::{
 };
 use tokio::time::sleep;
 use tonic::{Code, Status};
-
-/// The reason why a call does not run its job.
-#[derive(Debug, thiserror::Error)]
-pub enum NotRun {
-    #[error("the job is not due")]
-    Skipped(Box<v1::Run>),
-    #[error("{1}")]
-    Withheld(Withheld, Explanation),
-}
 
 /// The lock that a client wants.
 #[derive(Clone, Debug, Default)]
@@ -64,7 +53,7 @@ pub trait Waiter: Send + Sync + 'static {
     /// Gets the first status of the agent.
     fn on_status(&self, _: v1::StatusResponse) {}
 
-    fn on_outage(&self, _: &anyhow::Error) {}
+    fn on_outage(&self, _: &CallError) {}
 
     /// Gets a text of the agent about the call of a job.
     fn on_warning(&self, _: String) {}
@@ -100,12 +89,12 @@ impl<W: Waiter> Request<W> {
         connector: impl Into<Connector>,
         mut options: Options,
         waiter: W,
-    ) -> Result<Self, Misconfigured> {
+    ) -> CallResult<Self> {
         let message = &mut options.message;
         message.hold = true;
         message.request_id = random_id();
 
-        let lock = lock_name(&message.lock).map_err(Misconfigured::new)?;
+        let lock = lock_name(&message.lock).map_err(CallError::misconfigured)?;
         let job = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?;
         let job_limit = job.as_ref().and_then(JobCall::longest_wait);
         let wait = message.wait_ms.map(Duration::from_millis);
@@ -147,24 +136,23 @@ impl<W: Waiter> Request<W> {
     }
 
     /// Requests the lock until the agent grants it, also across a restart of the agent.
-    pub async fn until_granted(&self) -> anyhow::Result<Holder> {
+    pub async fn until_granted(&self) -> CallResult<Holder> {
         let holder = self.in_time(Box::pin(self.repeat(|agent| self.attempt(agent)))).await?;
 
         if self.job().and_then(JobCall::longest_wait).is_some_and(|limit| self.waited() > limit) {
             Box::pin(holder.decline()).await;
-            let reason = JobError::TooLate.to_string().into();
-            anyhow::bail!(Refused { reason, is_busy: false });
+            return Err(Fault::LockRefused(Code::Aborted).because(JobError::TooLate.to_string()));
         }
         Ok(holder)
     }
 
     /// Requests a detached hold until the agent grants it, also across a restart of the agent.
-    pub async fn until_detached(&self) -> anyhow::Result<(Agent, v1::Hold)> {
+    pub async fn until_detached(&self) -> CallResult<(Agent, v1::Hold)> {
         self.in_time(Box::pin(self.repeat(|agent| self.detach(agent)))).await
     }
 
     /// Keeps the time limit, even if the agent does not. The end of the call withdraws the request.
-    async fn in_time<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    async fn in_time<T>(&self, work: impl Future<Output = CallResult<T>>) -> CallResult<T> {
         let Some(limit) = self.options.timeout else { return work.await };
         let left = limit.saturating_sub(self.waited()).saturating_add(ANSWER_MARGIN);
 
@@ -172,14 +160,14 @@ impl<W: Waiter> Request<W> {
         wait.finish_or_explain(left, work).await.map_err(|cause| {
             let reason =
                 cause.unwrap_or("the agent cannot tell in time whether the lock is free".into());
-            self.give_up(NoAgent(reason.into()).into())
+            self.give_up(Fault::NoAgent.because(reason))
         })?
     }
 
     /// Repeats an attempt while the agent is away or unavailable.
-    async fn repeat<T, F>(&self, attempt: impl Fn(Agent) -> F) -> anyhow::Result<T>
+    async fn repeat<T, F>(&self, attempt: impl Fn(Agent) -> F) -> CallResult<T>
     where
-        F: Future<Output = anyhow::Result<T>>,
+        F: Future<Output = CallResult<T>>,
     {
         let mut link = self.open().await?;
         let left = self.limit.map(|limit| limit.saturating_sub(self.waited()));
@@ -198,7 +186,7 @@ impl<W: Waiter> Request<W> {
         ended.await.map_err(|error| self.give_up(error))
     }
 
-    async fn open(&self) -> anyhow::Result<Link> {
+    async fn open(&self) -> CallResult<Link> {
         let waiter = Arc::clone(&self.waiter);
         let notify = move |notice: Notice<'_>| {
             if let Some(cause) = notice.cause {
@@ -220,8 +208,8 @@ impl<W: Waiter> Request<W> {
     async fn watch<T>(
         &self,
         link: &Link,
-        attempt: impl Future<Output = anyhow::Result<T>>,
-    ) -> anyhow::Result<T> {
+        attempt: impl Future<Output = CallResult<T>>,
+    ) -> CallResult<T> {
         let explain = async {
             sleep(CHECK_DELAY).await;
             self.waiter.on_delay(&link.agent).await;
@@ -235,28 +223,27 @@ impl<W: Waiter> Request<W> {
     }
 
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
-    fn give_up(&self, error: anyhow::Error) -> anyhow::Error {
-        if !is_temporary(&error) {
+    fn give_up(&self, error: CallError) -> CallError {
+        if !error.is_temporary() {
             return error;
         }
 
         let was_sent = self.attempts.load(Ordering::Relaxed) > 0;
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
-        let reason = self.failure(Explanation::of(&error));
+        let reason = self.failure(error.reason().clone());
 
-        let reason = if !self.options.is_detached {
-            reason.then_for_command("; the command was not run")
-        } else if was_interrupted || (was_sent && error.is::<NoAgent>()) {
+        if !self.options.is_detached {
+            Fault::NoAgent.because(reason.then_for_command("; the command was not run"))
+        } else if was_interrupted || (was_sent && error.is_due_to(&Fault::NoAgent)) {
             let hint =
                 "if the group has stored the lock before that, `roundelay locks` shows its id";
-            reason.map(|it| format!("{it}; {hint}")).with_kind(ErrorKind::UnknownOutcome)
+            Fault::NoAgent.because(reason.map(|it| format!("{it}; {hint}"))).uncertain()
         } else {
-            reason
-        };
-        NoAgent(reason).into()
+            Fault::NoAgent.because(reason)
+        }
     }
 
-    async fn detach(&self, mut agent: Agent) -> anyhow::Result<(Agent, v1::Hold)> {
+    async fn detach(&self, mut agent: Agent) -> CallResult<(Agent, v1::Hold)> {
         let reply = agent.calls.detach(self.next_attempt()).await;
         if reply.as_ref().is_err_and(|status| Failure::of(status).is_uncertain()) {
             self.was_interrupted.store(true, Ordering::Relaxed);
@@ -267,7 +254,7 @@ impl<W: Waiter> Request<W> {
     }
 
     /// Reads the status of the agent. Only a detached hold may use that of another machine.
-    async fn check_agent(&self, link: &mut Link) -> anyhow::Result<v1::StatusResponse> {
+    async fn check_agent(&self, link: &mut Link) -> CallResult<v1::StatusResponse> {
         if self.options.is_detached {
             link.greet(v1::StatusRequest::default()).await
         } else {
@@ -276,7 +263,7 @@ impl<W: Waiter> Request<W> {
     }
 
     /// Makes one `Lock` call, and waits for the grant.
-    async fn attempt(&self, agent: Agent) -> anyhow::Result<Holder> {
+    async fn attempt(&self, agent: Agent) -> CallResult<Holder> {
         let failed = |status| self.explain(&agent, &status);
         let mut calls = agent.calls.clone();
         let request = self.next_attempt();
@@ -302,9 +289,11 @@ impl<W: Waiter> Request<W> {
                 }
                 Some(Kind::Held(held)) => resume.resume = held.hold,
                 Some(Kind::Due(job)) => due = Some(self.complete_due(job)),
-                Some(Kind::Skipped(success)) => return Err(NotRun::Skipped(success.into()).into()),
+                Some(Kind::Skipped(success)) => {
+                    return Err(Fault::NotDue(success.into()).because("the job is not due"));
+                }
                 // The command has not started, so the request can be repeated.
-                Some(Kind::Lost(lost)) => return Err(Postponed(lost.reason.into()).into()),
+                Some(Kind::Lost(lost)) => return Err(Fault::Postponed.because(lost.reason)),
                 Some(Kind::Warning(text)) => self.waiter.on_warning(text),
                 Some(Kind::Waiting(_)) | None => {}
             }
@@ -359,23 +348,22 @@ impl<W: Waiter> Request<W> {
         self.limit.map(|limit| limit.saturating_sub(self.waited()).as_millis() as u64)
     }
 
-    fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {
+    fn explain(&self, agent: &Agent, status: &Status) -> CallError {
         if let Some(withheld) = Withheld::of(status) {
-            return NotRun::Withheld(withheld, status.into()).into();
+            return Fault::Withheld(withheld).because(status);
         }
 
         match Failure::of(status) {
             Failure::Unsupported => agent.explain(status),
             Failure::Disconnected => stopped(agent),
             // The lock may be free, so the caller must not assume that the work runs elsewhere.
-            Failure::RefusedForNow | Failure::Unknown(_) => Postponed(status.into()).into(),
+            Failure::RefusedForNow | Failure::Unknown(_) => Fault::Postponed.because(status),
             // Waiting would not help.
             Failure::Refused(Code::FailedPrecondition) => {
-                Misconfigured(self.failure(status.into())).into()
+                CallError::misconfigured(self.failure(status.into()))
             }
-            Failure::Refused(code) => {
-                Refused { reason: status.into(), is_busy: code == Code::DeadlineExceeded }.into()
-            }
+            Failure::Refused(Code::DeadlineExceeded) => Fault::LockBusy.because(status),
+            Failure::Refused(code) => Fault::LockRefused(code).because(status),
         }
     }
 
@@ -387,7 +375,7 @@ impl<W: Waiter> Request<W> {
 }
 
 /// Fills in the call of a job, and validates it.
-fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured> {
+fn complete(job: &mut v1::Job, lock: &LockName) -> CallResult<JobCall> {
     job.called_ms = Some(wall_ms());
     // The agent puts its own name here.
     job.machine = "caller".into();
@@ -395,9 +383,9 @@ fn complete(job: &mut v1::Job, lock: &LockName) -> Result<JobCall, Misconfigured
         job.name.clear();
     }
 
-    jobs::request(job, lock).map_err(Misconfigured::new)
+    jobs::request(job, lock).map_err(CallError::misconfigured)
 }
 
-fn stopped(agent: &Agent) -> anyhow::Error {
-    Postponed(agent.stopped().0).into()
+fn stopped(agent: &Agent) -> CallError {
+    Fault::Postponed.because(agent.stopped().reason().clone())
 }

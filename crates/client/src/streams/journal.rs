@@ -6,6 +6,7 @@ use super::{
     ledger::Ledger,
     position::{decode, from_base64, to_base64},
 };
+use crate::fault::{CallResult, other};
 use bytes::Bytes;
 use roundelay::{file, host::disk};
 use serde::{Deserialize, Serialize};
@@ -46,7 +47,7 @@ impl Journal {
     }
 
     /// Applies the changes to the cursor of a place with this content. A crash may have torn the last line.
-    pub(super) fn replay(&self, content: &[u8], cursor: &[u8]) -> anyhow::Result<Bytes> {
+    pub(super) fn replay(&self, content: &[u8], cursor: &[u8]) -> CallResult<Bytes> {
         let base = crc32fast::hash(content);
         let mut cursor = decode(cursor)?;
         let mut ledger = Ledger::take_from(&mut cursor);
@@ -60,7 +61,8 @@ impl Journal {
                 cursor = decode(&line.cursor)?;
             }
             for (topic, digits) in line.values {
-                ledger.set(&topic, digits.map(|it| u128::from_str_radix(&it, 16)).transpose()?);
+                let version = digits.map(|it| u128::from_str_radix(&it, 16)).transpose();
+                ledger.set(&topic, version.map_err(other)?);
             }
         }
         Ok(ledger.complete(cursor).encode())

@@ -11,6 +11,7 @@ use crate::{
     calls::CHECK_DELAY,
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
+    fault::{CallError, CallResult, Fault},
     history::{Lag, Reader, Step, Verdict, current_position},
     link::{Link, Patience, Policy, RETRY_DELAY},
     target::RESTART_MAX,
@@ -103,12 +104,12 @@ impl<I: From<Item>> Source<I> {
     }
 
     /// Reads until the end, also across restarts of the agent.
-    pub async fn read(mut self, mut link: Link) -> anyhow::Result<()> {
+    pub async fn read(mut self, mut link: Link) -> CallResult<()> {
         link.repeat_with(Policy::Open, &mut self, Self::attempt).await
     }
 
     /// Reads until the end, or until the connection fails.
-    pub async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
+    pub async fn attempt(&mut self, link: &mut Link) -> CallResult<()> {
         self.reader.on_connected();
         self.end_lag = Lag::default();
         loop {
@@ -124,7 +125,7 @@ impl<I: From<Item>> Source<I> {
     }
 
     /// Makes sure that the positions of the agent are those of this reader, and finds the end for `once`.
-    async fn prepare(&mut self, link: &mut Link) -> anyhow::Result<()> {
+    async fn prepare(&mut self, link: &mut Link) -> CallResult<()> {
         // A position means nothing without its group.
         if self.options.place.is_some() || self.reader.position().is_some() {
             let deadline = self.deadline_for_group();
@@ -155,7 +156,9 @@ impl<I: From<Item>> Source<I> {
 
         if let Some(doubt) = doubt_of(&status, Subject::Group) {
             let next = self.reader.position().map(|it| it.next).or(self.options.start);
-            anyhow::ensure!(status.position >= next.unwrap_or(1) || !doubt.lacks_state(), doubt);
+            if status.position < next.unwrap_or(1) && doubt.lacks_state() {
+                return Err(doubt.into());
+            }
             self.items.push(Item::warning(doubt));
         }
         self.end = Some(current_position(&status));
@@ -168,7 +171,7 @@ impl<I: From<Item>> Source<I> {
         patience.deadline().max(Some(Instant::now() + RESTART_MAX))
     }
 
-    async fn open(&mut self, link: &mut Link) -> anyhow::Result<Order> {
+    async fn open(&mut self, link: &mut Link) -> CallResult<Order> {
         self.must_reopen = false;
         self.received = 0;
         let from = self.reader.open();
@@ -198,7 +201,7 @@ impl<I: From<Item>> Source<I> {
         Ok(order.map_ok(|it| stream::iter(it.into_events().map(Ok))).try_flatten().boxed())
     }
 
-    async fn follow(&mut self, mut order: Order, link: &mut Link) -> anyhow::Result<()> {
+    async fn follow(&mut self, mut order: Order, link: &mut Link) -> CallResult<()> {
         let has_group = self.reader.position().is_some();
         let pause = if has_group { CHECK_DELAY } else { Duration::ZERO };
         let mut check = Box::pin(status_after(pause, link.agent.calls.clone()));
@@ -227,7 +230,7 @@ impl<I: From<Item>> Source<I> {
         first: Result<Option<Kind>, Status>,
         order: &mut Order,
         link: &mut Link,
-    ) -> anyhow::Result<()> {
+    ) -> CallResult<()> {
         let checks_group =
             self.options.resets || self.options.place.is_some() || self.fixed_end().is_some();
         let ready = std::iter::from_fn(|| order.try_next().now_or_never());
@@ -262,7 +265,8 @@ impl<I: From<Item>> Source<I> {
                     self.items.push(Item::Message(message));
                 }
                 Step::Unproven(message) => {
-                    let problem = self.restored("the agent no longer has this reader's last message to compare");
+                    let problem = self
+                        .restored("the agent no longer has this reader's last message to compare");
                     self.items.extend([Item::warning(problem), Item::Message(message)]);
                 }
                 Step::Deliver(gap) => {
@@ -270,9 +274,12 @@ impl<I: From<Item>> Source<I> {
                     break;
                 }
                 Step::Restored(_) if self.options.resets => self.reset(),
-                Step::Restored(position) => anyhow::bail!(self.restored(&format!(
-                    "the message at position {position} is not the one that this reader has seen there"
-                ))),
+                Step::Restored(position) => {
+                    let evidence = format!(
+                        "the message at position {position} is not the one that this reader has seen there"
+                    );
+                    return Err(Fault::Other.because(self.restored(&evidence)));
+                }
                 Step::Skip => {}
             }
 
@@ -288,7 +295,7 @@ impl<I: From<Item>> Source<I> {
         &mut self,
         status: Option<Result<v1::StatusResponse, Status>>,
         link: &Link,
-    ) -> anyhow::Result<Duration> {
+    ) -> CallResult<Duration> {
         match status {
             Some(Ok(status)) => {
                 // Newer messages may have overtaken the status.
@@ -297,13 +304,13 @@ impl<I: From<Item>> Source<I> {
             }
             // The call reports a lost connection.
             Some(Err(_)) => {}
-            None if self.options.once.is_some() => anyhow::bail!(link.agent.silent()),
+            None if self.options.once.is_some() => return Err(link.agent.silent()),
             None => self.note_problem(Some(SILENT.into())),
         }
         Ok(if self.reader.position().is_some() { CHECK_DELAY } else { RETRY_DELAY })
     }
 
-    fn on_status(&mut self, status: &v1::StatusResponse) -> anyhow::Result<Verdict> {
+    fn on_status(&mut self, status: &v1::StatusResponse) -> CallResult<Verdict> {
         if self.options.once.is_none() {
             self.note_problem(doubt_of(status, Subject::Group).map(|doubt| doubt.to_string()));
         }
@@ -335,14 +342,16 @@ impl<I: From<Item>> Source<I> {
     }
 
     /// A follower fails later, when the order has grown to its last message. A place without one may come from an earlier `--from`.
-    fn on_shorter_order(&mut self, last: u64) -> anyhow::Result<()> {
+    fn on_shorter_order(&mut self, last: u64) -> CallResult<()> {
         let seen = self.reader.seen();
         let problem = self.restored(&format!(
             "this reader has reached position {seen}, but the agent has only {last} messages"
         ));
 
         let has_proof = self.reader.position().is_some_and(|it| it.fingerprint.is_some());
-        anyhow::ensure!(self.options.once.is_none() || !has_proof, problem);
+        if self.options.once.is_some() && has_proof {
+            return Err(Fault::Other.because(problem));
+        }
         if !replace(&mut self.has_warned_of_restore, true) {
             self.items.push(Item::warning(problem));
         }
@@ -395,18 +404,18 @@ impl<I: From<Item>> Source<I> {
         self.must_reopen || self.end.is_some_and(|end| self.reader.has_passed(end))
     }
 
-    async fn send_items(&mut self) -> anyhow::Result<()> {
+    async fn send_items(&mut self) -> CallResult<()> {
         if self.items.is_empty() { Ok(()) } else { self.send_batch().await }
     }
 
-    async fn send_batch(&mut self) -> anyhow::Result<()> {
+    async fn send_batch(&mut self) -> CallResult<()> {
         let room = self.batches.reserve().await?;
         room.send(Batch::new(take(&mut self.items), self.reader.position().map(Position::Order)));
         Ok(())
     }
 }
 
-fn incomplete(doubt: v1::Reason) -> anyhow::Error {
+fn incomplete(doubt: v1::Reason) -> CallError {
     unreachable_end(&format!("the output is incomplete: {doubt}"))
 }
 

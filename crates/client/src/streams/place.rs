@@ -9,12 +9,11 @@ use super::{
 };
 use crate::{
     api::v1,
-    connection::Misconfigured,
     explanation::Explanation,
+    fault::{CallError, CallResult, WorkError as _, other},
     link::{Link, Policy, RETRY_DELAY},
     state_dir::{self, file_name},
 };
-use anyhow::Context as _;
 use roundelay::{
     file::{self, Staged},
     host::thread::spawn_blocking,
@@ -84,33 +83,28 @@ impl Place {
         dir: Option<PathBuf>,
         name: String,
         subject: String,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         let status = link.repeat(Policy::Prompt, Link::local_status).await?;
         let contact = Some(Contact::of(link, &status));
 
         let open = move || {
             let place = Self::open(dir.as_deref(), &status.node, &name, &subject)?;
             let candidates = if place.saved.is_none() { place.candidates() } else { Vec::new() };
-            anyhow::Ok((place, candidates))
+            CallResult::Ok((place, candidates))
         };
         let (mut place, candidates) = spawn_blocking(open).await??;
         place.contact = contact;
 
         match Box::pin(predecessor::choose(link, candidates, &place.path)).await? {
             Some(chosen) => spawn_blocking(move || place.take_over(chosen).map(|()| place)).await?,
-            None => Ok(place.unless_moved()?),
+            None => place.unless_moved(),
         }
     }
 
     /// Each agent has a directory of its own, because machines may share a home directory.
-    fn open(
-        dir: Option<&Path>,
-        agent: &str,
-        name: &str,
-        subject: &str,
-    ) -> Result<Self, Misconfigured> {
+    fn open(dir: Option<&Path>, agent: &str, name: &str, subject: &str) -> CallResult<Self> {
         let dir = dir.map(Path::to_owned).or_else(state_dir::default).ok_or_else(|| {
-            Misconfigured(Explanation::either(
+            CallError::misconfigured(Explanation::either(
                 "--as needs a directory, and this user has no home; add --state-dir DIR",
                 "a named stream needs a directory, and this user has no home; set `state_dir`",
             ))
@@ -122,21 +116,21 @@ impl Place {
         fs::create_dir_all(&dir).and_then(|()| file::sync_name(&dir)).map_err(|error| {
             let reason = Explanation::option("state-dir")
                 .map(|it| format!("cannot create {}: {error}; choose another {it}", dir.display()));
-            Misconfigured(reason.caused_by(error))
+            CallError::misconfigured(reason.caused_by(error))
         })?;
 
         Self::open_file(dir.join(format!("{}.json", file_name(name))), name, subject)
     }
 
-    fn open_file(path: PathBuf, name: &str, subject: &str) -> Result<Self, Misconfigured> {
+    fn open_file(path: PathBuf, name: &str, subject: &str) -> CallResult<Self> {
         let shown = path.display();
         let unusable = |error: std::io::Error| {
             let reason = format!("cannot use {shown}: {error}; check its permissions");
-            Misconfigured(Explanation::from(reason).caused_by(error))
+            CallError::misconfigured(Explanation::from(reason).caused_by(error))
         };
         let lock = file::create(&path.with_extension("lock")).map_err(unusable)?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => Misconfigured::new(format!(
+            TryLockError::WouldBlock => CallError::misconfigured(format!(
                 "another process uses the subscription {name}; stop it, or choose another name"
             )),
             TryLockError::Error(error) => unusable(error),
@@ -144,7 +138,7 @@ impl Place {
 
         file::make_private(&path);
         let damaged = |error| {
-            Misconfigured::new(format!(
+            CallError::misconfigured(format!(
                 "{shown} is damaged ({error}); restore it, or remove it if the subscription may start anew"
             ))
         };
@@ -153,7 +147,7 @@ impl Place {
         let record = content.map(|it| parse(&it, &journal)).transpose().map_err(damaged)?;
 
         if let Some(Record { subject, .. }) = record.as_ref().filter(|it| it.subject != subject) {
-            return Err(Misconfigured::new(format!(
+            return Err(CallError::misconfigured(format!(
                 "the name {name} belongs to `roundelay {subject}`; choose another name, or remove {shown} if \
                  that subscription is no longer needed"
             )));
@@ -184,16 +178,16 @@ impl Place {
     }
 
     /// Waits for the handlers that a killed subscriber of this name has left. Their witnesses share the returned lock.
-    pub async fn lock_handlers(&self, on_wait: impl Future<Output = ()>) -> anyhow::Result<File> {
+    pub async fn lock_handlers(&self, on_wait: impl Future<Output = ()>) -> CallResult<File> {
         let path = self.path.with_extension("handlers");
-        let failure = || format!("cannot use {}", path.display());
-        let lock = file::create(&path).with_context(failure)?;
+        let failure = |error| failure("use", &path, error);
+        let lock = file::create(&path).map_err(failure)?;
 
         let mut on_wait = Some(on_wait);
         loop {
             match lock.try_lock() {
                 Ok(()) => return Ok(lock),
-                Err(TryLockError::Error(error)) => return Err(error).with_context(failure),
+                Err(TryLockError::Error(error)) => return Err(failure(error)),
                 Err(TryLockError::WouldBlock) => match on_wait.take() {
                     Some(on_wait) => on_wait.await,
                     None => sleep(RETRY_DELAY).await,
@@ -217,7 +211,7 @@ impl Place {
     }
 
     /// Saves the values that have begun, at the previous position.
-    pub fn save_values(&mut self) -> anyhow::Result<()> {
+    pub fn save_values(&mut self) -> CallResult<()> {
         let position = self.committed.borrow().clone().filter(|_| !self.changed.is_empty());
         let Some(position) = position else { return Ok(()) };
 
@@ -230,7 +224,7 @@ impl Place {
     }
 
     /// Prepares to save a position, together with the finished values.
-    pub fn stage(&mut self, position: Position) -> anyhow::Result<Update> {
+    pub fn stage(&mut self, position: Position) -> CallResult<Update> {
         let Position::Cursor(cursor) = &position else {
             return Ok(Update(position.clone(), self.replacement(position)?));
         };
@@ -247,7 +241,7 @@ impl Place {
         Ok(Update(Position::Cursor(short), change))
     }
 
-    pub fn commit(&mut self, Update(position, change): Update) -> anyhow::Result<()> {
+    pub fn commit(&mut self, Update(position, change): Update) -> CallResult<()> {
         self.apply(change)?;
         self.changed.clear();
         self.committed.send_replace(Some(position));
@@ -281,23 +275,24 @@ impl Place {
     }
 
     /// Moves the progress here. The former file stays under another name, in case its agent returns with a reader of its own.
-    fn take_over(&mut self, Candidate { agent, path, .. }: Candidate) -> anyhow::Result<()> {
+    fn take_over(&mut self, Candidate { agent, path, .. }: Candidate) -> CallResult<()> {
         let mut former = Self::open_file(path, &self.name, &self.subject)?;
-        let failure = format!("cannot move {}", former.path.display());
+        let source = former.path.clone();
+        let failure = |error| failure("move", &source, error);
 
         let handlers = if_found(File::open(former.path.with_extension("handlers")));
-        if handlers.context(failure.clone())?.is_some_and(|it| it.try_lock().is_err()) {
+        if handlers.map_err(failure)?.is_some_and(|it| it.try_lock().is_err()) {
             let reason = "are still running; try again when they have ended";
-            return Err(Misconfigured::new(format!("handlers of {} {reason}", self.name)).into());
+            return Err(CallError::misconfigured(format!("handlers of {} {reason}", self.name)));
         }
 
-        let position = former.saved.take().context(failure.clone())?;
+        let position = former.saved.take().ok_or_else(|| failure(ErrorKind::NotFound.into()))?;
         former.apply(former.replacement(position.clone())?)?;
         self.apply(self.replacement(position.clone())?)?;
 
         file::rename(&former.path, &former.path.with_extension(MOVED))
             .and_then(|()| if_found(fs::remove_file(self.path.with_extension(MOVED))))
-            .context(failure)?;
+            .map_err(failure)?;
 
         self.saved = Some(position);
         self.ledger = take(&mut former.ledger);
@@ -306,13 +301,13 @@ impl Place {
     }
 
     /// Refuses to start over if a reader at another agent has taken the progress.
-    fn unless_moved(self) -> Result<Self, Misconfigured> {
+    fn unless_moved(self) -> CallResult<Self> {
         let moved = self.path.with_extension(MOVED);
         if self.saved.is_some() || !moved.exists() {
             return Ok(self);
         }
 
-        Err(Misconfigured::new(format!(
+        Err(CallError::misconfigured(format!(
             "a reader at another agent has taken over the subscription {}; to continue here from where it was then, \
              rename {} to {}, or remove that file to start over",
             self.name,
@@ -327,32 +322,28 @@ impl Place {
         }
     }
 
-    fn replacement(&self, position: Position) -> anyhow::Result<Change> {
+    fn replacement(&self, position: Position) -> CallResult<Change> {
         let record =
             Record { subject: self.subject.clone(), position, contact: self.contact.clone() };
-        let content = serde_json::to_vec(&record)?;
+        let content = serde_json::to_vec(&record).map_err(other)?;
         let staged = Staged::private(self.path.with_extension("new"), &self.path, &content);
-        Ok(Change::Replace(staged.with_context(|| self.failure())?, content))
+        Ok(Change::Replace(staged.map_err(|error| failure("write", &self.path, error))?, content))
     }
 
-    fn apply(&mut self, change: Change) -> anyhow::Result<()> {
+    fn apply(&mut self, change: Change) -> CallResult<()> {
         let applied = match change {
             Change::Replace(staged, content) => {
                 staged.commit().and_then(|()| self.journal.clear(&content))
             }
             Change::Append(line) => self.journal.append(&line),
         };
-        applied.with_context(|| self.failure())
+        applied.map_err(|error| failure("write", &self.path, error))
     }
 
     /// Moves the journal into the file, which is then complete by itself.
-    fn compact(&mut self) -> anyhow::Result<()> {
+    fn compact(&mut self) -> CallResult<()> {
         let record = parse(&fs::read(&self.path)?, &self.journal)?;
         self.apply(self.replacement(record.position)?)
-    }
-
-    fn failure(&self) -> String {
-        format!("cannot write {}", self.path.display())
     }
 }
 
@@ -373,8 +364,12 @@ pub fn subscription_name(text: &str) -> Result<String, String> {
     Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters"))
 }
 
-fn parse(content: &[u8], journal: &Journal) -> anyhow::Result<Record> {
-    let mut record: Record = serde_json::from_slice(content)?;
+fn failure(verb: &str, path: &Path, error: std::io::Error) -> CallError {
+    CallError::from(error).after(format!("cannot {verb} {}", path.display()))
+}
+
+fn parse(content: &[u8], journal: &Journal) -> CallResult<Record> {
+    let mut record: Record = serde_json::from_slice(content).map_err(other)?;
     if let Position::Cursor(cursor) = &mut record.position {
         *cursor = journal.replay(content, cursor)?;
     }
@@ -382,11 +377,11 @@ fn parse(content: &[u8], journal: &Journal) -> anyhow::Result<Record> {
 }
 
 /// Refuses a `~` that no shell has expanded, unless an earlier version has created that directory.
-fn check_expanded(dir: &Path) -> Result<(), Misconfigured> {
+fn check_expanded(dir: &Path) -> CallResult<()> {
     let first = Path::new(dir.iter().next().unwrap_or_default());
     if first.to_string_lossy().starts_with('~') && !first.exists() {
         let reason = "begins with a ~ that no shell has expanded; write the full path";
-        return Err(Misconfigured::new(format!("{} {reason}", dir.display())));
+        return Err(CallError::misconfigured(format!("{} {reason}", dir.display())));
     }
     Ok(())
 }

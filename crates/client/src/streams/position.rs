@@ -5,9 +5,9 @@ use crate::{
         cursor::{Cursor, RumorId},
         v1,
     },
+    fault::{CallResult, Fault},
     history::{Fingerprint, OrderPosition},
 };
-use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -25,7 +25,7 @@ impl Position {
         &self,
         rumors: impl Iterator<Item = &'a v1::Rumor>,
         message: Option<&v1::Message>,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         Ok(match (self, message) {
             (Self::Cursor(cursor), _) => {
                 let mut cursor = decode(cursor)?;
@@ -41,9 +41,9 @@ impl Position {
     }
 }
 
-pub(super) fn decode(cursor: &[u8]) -> anyhow::Result<Cursor> {
-    Cursor::decode(cursor)
-        .context("the cursor is invalid, or needs a newer version of this program")
+pub(super) fn decode(cursor: &[u8]) -> CallResult<Cursor> {
+    let reason = "the cursor is invalid, or needs a newer version of this program";
+    Cursor::decode(cursor).ok_or_else(|| Fault::Other.because(reason))
 }
 
 pub(super) fn to_base64<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {

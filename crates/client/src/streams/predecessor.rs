@@ -8,8 +8,8 @@ use crate::{
         readiness::Subject,
         v1::{self, member::State},
     },
-    connection::Misconfigured,
     doubt::doubt_of,
+    fault::{CallError, CallResult},
     link::{Link, Policy, RESTART_MAX, RETRY_DELAY},
     state_dir::file_name,
 };
@@ -82,7 +82,7 @@ pub(super) async fn choose(
     link: &mut Link,
     mut candidates: Vec<Candidate>,
     own: &Path,
-) -> anyhow::Result<Option<Candidate>> {
+) -> CallResult<Option<Candidate>> {
     if candidates.is_empty() {
         return Ok(None);
     }
@@ -106,12 +106,12 @@ pub(super) async fn choose(
     match &candidates[..] {
         [] => Ok(None),
         [only] if census.judge(only) == Verdict::Replaced => Ok(candidates.pop()),
-        _ => Err(unclear(&candidates, own).into()),
+        _ => Err(unclear(&candidates, own)),
     }
 }
 
 impl Census {
-    async fn take(link: &mut Link) -> anyhow::Result<Self> {
+    async fn take(link: &mut Link) -> CallResult<Self> {
         let status = link.local_status().await?;
         let mut calls = link.agent.calls.clone();
         let answer = link.agent.promptly(calls.members(v1::MembersRequest {})).await?;
@@ -152,9 +152,9 @@ fn is_expected(agent: &v1::Member) -> bool {
     agent.member || agent.absent || agent.state() == State::Suspect || is_missed
 }
 
-fn unclear(candidates: &[Candidate], own: &Path) -> Misconfigured {
+fn unclear(candidates: &[Candidate], own: &Path) -> CallError {
     let paths: Vec<_> = candidates.iter().map(|it| it.path.display().to_string()).collect();
-    Misconfigured::new(format!(
+    CallError::misconfigured(format!(
         "this subscription has no progress at this agent, but at another one that does not seem to run: {}. If this \
          agent replaces that one, move the file to {}, together with its .journal if there is one. Otherwise start \
          that agent first, choose another name, or remove that progress to start over",

@@ -14,6 +14,7 @@ use crate::{
     },
     doubt::{catch_up, doubt_of, settle},
     explanation::Explanation,
+    fault::CallResult,
     link::{Link, Patience, Policy},
 };
 use bytes::Bytes;
@@ -72,7 +73,7 @@ pub async fn read<I: From<Item>>(
     mut link: Link,
     saved: Option<Position>,
     batches: mpsc::Sender<Batch<I>>,
-) -> anyhow::Result<()> {
+) -> CallResult<()> {
     let mut source = Source {
         options,
         end: Bytes::new(),
@@ -100,7 +101,7 @@ struct Source<I> {
 }
 
 impl<I: From<Item>> Source<I> {
-    fn request(&self) -> anyhow::Result<v1::ListenRequest> {
+    fn request(&self) -> CallResult<v1::ListenRequest> {
         let Options { fifo, once, batch_max: batch, .. } = self.options;
         let mut start = self.options.start.clone();
         if let Some(Start::Cursor(cursor)) = &mut start {
@@ -122,7 +123,7 @@ impl<I: From<Item>> Source<I> {
     }
 
     /// Lets a subscriber with an end wait for an agent that has just started. Returns the doubt that remains for a named one.
-    async fn await_agent(&self, link: &mut Link) -> anyhow::Result<Option<v1::Reason>> {
+    async fn await_agent(&self, link: &mut Link) -> CallResult<Option<v1::Reason>> {
         let Some(patience) = self.options.once else { return Ok(None) };
         // This fails early if the agent is frozen from the start.
         link.local_status().await?;
@@ -139,7 +140,7 @@ impl<I: From<Item>> Source<I> {
         Ok(doubt_of(&link.status().await?, Subject::Values))
     }
 
-    async fn attempt(&mut self, link: &mut Link) -> anyhow::Result<()> {
+    async fn attempt(&mut self, link: &mut Link) -> CallResult<()> {
         let fifo = self.options.fifo;
         let once = self.options.once.is_some();
         let request = self.request()?;
@@ -212,14 +213,16 @@ struct Doubt {
 }
 
 impl Doubt {
-    fn check(&mut self, event: &v1::ListenEvent, is_once: bool) -> anyhow::Result<Option<Item>> {
+    fn check(&mut self, event: &v1::ListenEvent, is_once: bool) -> CallResult<Option<Item>> {
         self.has_message |= !event.rumors.is_empty();
         if event.catch_up() != v1::CatchUp::Overdue || self.is_shown {
             return Ok(None);
         }
 
         if is_once && !self.has_message {
-            anyhow::ensure!(!event.is_last, v1::Reason::Behind);
+            if event.is_last {
+                return Err(v1::Reason::Behind.into());
+            }
         } else if self.wants_earlier || event.rumors.iter().any(|it| !it.version.is_empty()) {
             self.is_shown = true;
             return Ok(Some(Item::warning(v1::Reason::Behind)));

@@ -5,8 +5,9 @@
 use super::{Channel, Listener, Receipt, Writer, wait};
 use crate::{
     api::{Failure, v1},
-    calls::{TimedOut, status},
-    connection::{Agent, NoAgent},
+    calls::status,
+    connection::Agent,
+    fault::{CallError, CallResult, Fault, WorkError},
     link::{Link, Patience, Policy, Retry},
 };
 use bytes::Bytes;
@@ -23,12 +24,12 @@ type Answers = BoxStream<'static, Result<Vec<Receipt>, Status>>;
 
 impl Writer {
     /// Sends each line of the input. A pipe needs the agent only while it has a line.
-    pub async fn send_lines(
+    pub async fn send_lines<E: WorkError>(
         &self,
         link: &mut Link,
         listener: &impl Listener,
-        mut next_lines: impl AsyncFnMut() -> anyhow::Result<Option<Vec<Bytes>>>,
-    ) -> anyhow::Result<()> {
+        mut next_lines: impl AsyncFnMut() -> Result<Option<Vec<Bytes>>, E>,
+    ) -> Result<(), E> {
         let reading = async {
             while let Some(lines) = next_lines().await? {
                 self.backlog.add(lines.into()).await;
@@ -44,19 +45,19 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         payloads: Vec<Bytes>,
-    ) -> anyhow::Result<()> {
+    ) -> CallResult<()> {
         let reading = self.backlog.add(payloads.into()).map(Ok);
         self.send_backlog(link, listener, "message", reading).await
     }
 
     /// Sends all that `reading` adds to the backlog. If that fails, the earlier lines still get their answers.
-    async fn send_backlog(
+    async fn send_backlog<E: WorkError>(
         &self,
         link: &mut Link,
         listener: &impl Listener,
         noun: &str,
-        reading: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<()> {
+        reading: impl Future<Output = Result<(), E>>,
+    ) -> Result<(), E> {
         self.series().may_have_expired = true;
 
         // A refusal should not wait for the first line.
@@ -80,28 +81,28 @@ impl Writer {
             ended
         };
 
-        let name_lines = |error: anyhow::Error| {
-            Err(error.context(self.backlog.describe(noun, self.series().in_doubt())))
+        let name_lines = |error: CallError| {
+            Err(error.after(self.backlog.describe(noun, self.series().in_doubt())).into())
         };
         tokio::select! {
             biased;
             ended = answered => ended,
             error = Box::pin(sending) => name_lines(error),
-            error = time_over => name_lines(error.into()),
+            error = time_over => name_lines(error),
         }
     }
 
     /// Waits until the time limit has passed while lines are under way.
-    async fn time_over(&self, patience: Patience) -> TimedOut {
+    async fn time_over(&self, patience: Patience) -> CallError {
         let Some(deadline) = patience.deadline() else { return pending().await };
 
         sleep_until(deadline).await;
         self.backlog.sent().await;
-        TimedOut("no answer within --timeout; the request may still take effect".into())
+        Fault::TimedOut.because("no answer within --timeout; the request may still take effect")
     }
 
     /// Sends lines over the current connection. Returns without an error if that ends while no line waits.
-    async fn stream(&self, link: &mut Link, listener: &impl Listener) -> anyhow::Result<()> {
+    async fn stream(&self, link: &mut Link, listener: &impl Listener) -> CallResult<()> {
         self.prepare(link).await?;
         let (batches, queue) = mpsc::channel(1);
         let opened = link.agent.promptly(self.open(&link.agent, link.patience(), queue)).await?;
@@ -120,12 +121,12 @@ impl Writer {
         if self.backlog.is_empty() {
             return Ok(());
         } else if under_way == 0 {
-            return Err(link.agent.stopped().into());
+            return Err(link.agent.stopped());
         }
 
         let is_refused = !Failure::of(&status).is_uncertain();
         let failed = self.check(link, Err(status), under_way);
-        if is_refused || failed.as_ref().is_err_and(|error| Retry::of(error) != Retry::Never) {
+        if is_refused || failed.as_ref().is_err_and(|error| error.retry() != Retry::Never) {
             self.backlog.take_back();
         }
         failed
@@ -172,7 +173,7 @@ impl Writer {
         &self,
         link: &mut Link,
         listener: &impl Listener,
-    ) -> anyhow::Result<Infallible> {
+    ) -> CallResult<Infallible> {
         loop {
             self.backlog.first().await;
             self.prepare(link).await?;
@@ -191,7 +192,7 @@ impl Writer {
         link: &mut Link,
         listener: &impl Listener,
         mut answers: Answers,
-    ) -> Result<Status, NoAgent> {
+    ) -> CallResult<Status> {
         let mut needs_status = self.series().needs_status();
         loop {
             let watching = async {

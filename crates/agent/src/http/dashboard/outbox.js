@@ -1,7 +1,7 @@
 // @ts-check
 // The typed messages that have no position yet. The browser stores them, so they outlast a reload, and all windows share them.
 //
-// The agent decides whether a message is repeated (`client/src/chat.rs`). A page only asks, under the id of the message,
+// The agent decides whether a message is repeated (`agent/src/chat.rs`). A page only asks, under the id of the message,
 // until it has an answer. So it does no harm if two windows ask for the same one.
 
 import { post } from "./source.js";

@@ -41,6 +41,6 @@ impl Offers {
     async fn connect(&self) -> anyhow::Result<Link> {
         let stderr = self.stderr.clone();
         let notify = move |notice: Notice<'_>| stderr.note(notice.text);
-        Link::open(self.target.clone(), Patience::Endless, notify).await
+        Ok(Link::open(self.target.clone(), Patience::Endless, notify).await?)
     }
 }

@@ -84,7 +84,7 @@ impl Consumer<'_> {
     ) -> anyhow::Result<Option<Position>> {
         let position = position.filter(|_| self.place.is_some() && !self.has_untold_gap);
         let first = unfinished.clone().find_map(Item::message);
-        position.map(|it| it.before(unfinished.filter_map(Item::rumor), first)).transpose()
+        Ok(position.map(|it| it.before(unfinished.filter_map(Item::rumor), first)).transpose()?)
     }
 
     /// Prints a notice. As text, it must not end up among the messages.

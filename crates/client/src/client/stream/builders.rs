@@ -5,7 +5,7 @@ use crate::{
     Client, Delivery, Error, LOG_TARGET, Message,
     api::v1::listen_request::Start,
     client::{log, millis},
-    connection::Misconfigured,
+    fault::{CallError, CallResult},
     link::{Link, Patience, Policy},
     streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
     waits::{Awaited, Wait},
@@ -94,7 +94,7 @@ impl SubscribeBuilder {
         self
     }
 
-    async fn open(self) -> anyhow::Result<Stream<Message>> {
+    async fn open(self) -> CallResult<Stream<Message>> {
         let Self { setup, options, once } = self;
         let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(options.subject()).await?;
@@ -150,7 +150,7 @@ impl DeliveriesBuilder {
         self
     }
 
-    async fn open(self) -> anyhow::Result<Stream<Delivery>> {
+    async fn open(self) -> CallResult<Stream<Delivery>> {
         let Self { setup, start, once } = self;
         let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(order::SUBJECT.into()).await?;
@@ -185,7 +185,7 @@ impl Setup {
     }
 
     /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
-    async fn open(&self, subject: String) -> anyhow::Result<(Link, Option<Place>)> {
+    async fn open(&self, subject: String) -> CallResult<(Link, Option<Place>)> {
         // Only a stream that has begun waits for its agent without a limit.
         self.client.link().await?.repeat(Policy::Prompt, Link::local_status).await?;
 
@@ -193,7 +193,7 @@ impl Setup {
         let mut link = Link::open(self.client.calls.target.clone(), patience, log).await?;
         let Some(name) = &self.name else { return Ok((link, None)) };
 
-        let checked = subscription_name(name).map_err(Misconfigured::new)?;
+        let checked = subscription_name(name).map_err(CallError::misconfigured)?;
         let place = Place::find(&mut link, self.state_dir.clone(), checked, subject).await?;
         if let Some(agent) = &place.predecessor {
             tracing::warn!(target: LOG_TARGET, "the subscription {name} continues with its progress at {agent}");
@@ -211,7 +211,7 @@ impl Setup {
 /// Applies the time limit of a client to the start of a stream.
 async fn open_in_time<T>(
     client: Client,
-    opening: impl Future<Output = anyhow::Result<T>>,
+    opening: impl Future<Output = CallResult<T>>,
 ) -> Result<T, Error> {
     Wait::new(client.calls, Awaited::Answer)
         .within(client.timeout, opening)

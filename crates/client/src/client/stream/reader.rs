@@ -2,6 +2,7 @@
 
 use crate::{
     Error,
+    fault::CallResult,
     streams::{Batch, Item, Notice, Place, Position},
 };
 use futures_util::future::OptionFuture;
@@ -15,7 +16,7 @@ use tokio::{
 #[derive(Debug)]
 pub(super) struct Reader {
     /// Dropping this ends the source.
-    source: JoinSet<anyhow::Result<()>>,
+    source: JoinSet<CallResult<()>>,
     batches: mpsc::Receiver<Batch>,
     waiting: VecDeque<Item>,
     /// The position after the waiting items.
@@ -30,11 +31,11 @@ pub(super) struct Reader {
 impl Reader {
     /// Returns once the start is fixed, so that the stream has every message that is sent afterwards.
     pub(super) async fn start(
-        read: impl Future<Output = anyhow::Result<()>> + Send + 'static,
+        read: impl Future<Output = CallResult<()>> + Send + 'static,
         report: Option<impl Future<Output = Infallible> + Send + 'static>,
         batches: mpsc::Receiver<Batch>,
         place: Option<Place>,
-    ) -> anyhow::Result<Self> {
+    ) -> CallResult<Self> {
         let mut source = JoinSet::new();
         source.spawn(async {
             tokio::select! {
@@ -79,7 +80,7 @@ impl Reader {
     }
 
     /// Waits for a batch. Returns false after the last one.
-    async fn receive(&mut self) -> anyhow::Result<bool> {
+    async fn receive(&mut self) -> CallResult<bool> {
         let Some(mut batch) = self.batches.recv().await else {
             self.source.join_next().await.transpose()?.transpose()?;
             return Ok(false);
@@ -92,7 +93,7 @@ impl Reader {
     }
 
     /// Saves the position before the waiting items.
-    pub(super) async fn save(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn save(&mut self) -> CallResult<()> {
         let Some((place, mut position)) = self.place.as_ref().zip(self.position.clone()) else {
             return Ok(());
         };

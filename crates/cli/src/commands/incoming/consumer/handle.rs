@@ -234,7 +234,7 @@ impl Handling<'_, '_> {
         if place.has_saved(&position) {
             return Ok(());
         }
-        place.stage(position).and_then(|update| place.commit(update))
+        Ok(place.stage(position).and_then(|update| place.commit(update))?)
     }
 
     /// Returns a current value that the source has ended without, as with `--once`.

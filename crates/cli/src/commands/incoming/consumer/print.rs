@@ -125,7 +125,8 @@ impl Consumer<'_> {
         unfinished: impl Iterator<Item = &'i Item> + Clone,
     ) -> anyhow::Result<Option<Update>> {
         let position = self.before(position, unfinished)?;
-        self.place.as_mut().zip(position).map(|(place, position)| place.stage(position)).transpose()
+        let Some((place, position)) = self.place.as_mut().zip(position) else { return Ok(None) };
+        Ok(Some(place.stage(position)?))
     }
 
     fn sync_and_commit(&mut self, staged: Option<Update>, saves: &mut Saves) -> anyhow::Result<()> {

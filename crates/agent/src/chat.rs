@@ -3,7 +3,10 @@
 //! A chat repeats a message in more cases than `send` does. After an announced loss, `send` cannot know whether a program
 //! has acted on its message. A chat only has to know whether the conversation that continues has the message.
 
-use crate::{
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use roundelay::core::view::EPOCH_VIEWS;
+use roundelay_client::{
     api::{
         Failure,
         v1::{self, delivery::Kind},
@@ -11,9 +14,6 @@ use crate::{
     history::{Group, length},
     link::{Link, Policy, RETRY_DELAY},
 };
-use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
-use roundelay::core::view::EPOCH_VIEWS;
 use serde::{Deserialize, Serialize};
 use std::{fmt, pin::pin};
 use tokio::time::sleep;
@@ -204,7 +204,7 @@ async fn joined(agent: &mut impl Gateway) -> anyhow::Result<v1::StatusResponse> 
 
 impl Gateway for Link {
     async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
-        self.repeat(Policy::Open, async |link: &mut Self| link.local_status().await).await
+        self.repeat(Policy::Open, async |link: &mut Self| Ok(link.local_status().await?)).await
     }
 
     async fn send(&mut self, request: v1::SendRequest) -> Result<u64, Status> {
@@ -224,8 +224,8 @@ impl Gateway for Link {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::{UNKNOWN, refused, with_outcome};
     use futures_util::stream;
+    use roundelay_client::api::{UNKNOWN, refused, with_outcome};
 
     /// An agent that knows the ids after the end of its order, and refuses any older repetition.
     struct Forgetful {
