@@ -89,23 +89,26 @@ pub(crate) struct Fitness {
 }
 
 /// A test of the disk that is under way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Test {
     began: Time,
-    /// The two longest stalls since then, the shorter one first.
-    stalls: [Duration; 2],
+    /// The total length of the stalls since then. It does not count against the disk while the result may be on its way.
+    stalled: Duration,
+    /// The two longest of them, the shorter one first.
+    longest: [Duration; 2],
 }
 
 impl Test {
     fn add_stall(&mut self, took: Duration) {
-        self.stalls[0] = self.stalls[0].max(took);
-        self.stalls.sort_unstable();
+        self.stalled = self.stalled.saturating_add(took);
+        self.longest[0] = self.longest[0].max(took);
+        self.longest.sort_unstable();
     }
 
-    /// The time that does not count against the disk. One stall can delay the write, and one its result. The disk keeps
-    /// working during all others.
-    fn stalled(self) -> Duration {
-        self.stalls[0].saturating_add(self.stalls[1])
+    /// The part of the result that does not count against the disk. One stall can delay the write, and one its end. The
+    /// disk keeps working during all others.
+    fn allowance(self) -> Duration {
+        self.longest[0].saturating_add(self.longest[1])
     }
 }
 
@@ -142,7 +145,7 @@ impl Fitness {
             return None;
         }
 
-        self.running = Some(Test { began: now, stalls: [Duration::ZERO; 2] });
+        self.running = Some(Test { began: now, ..Test::default() });
         Some(Event::TestWanted)
     }
 
@@ -153,11 +156,12 @@ impl Fitness {
         failure: Option<Cause>,
         now: Time,
     ) -> Option<Event> {
+        self.outlasting.take_if(|(_, end)| now.since(*end) >= SLOW_SAVE_LIFETIME);
         if self.outlasts_stall(took, now) {
             self.outlasting = Some((took, now));
         }
 
-        let stalled = self.running.take().map_or(Duration::ZERO, Test::stalled);
+        let stalled = self.running.take().map_or(Duration::ZERO, Test::allowance);
         let took = took.saturating_sub(stalled);
 
         self.last = Some(took);
@@ -216,8 +220,10 @@ impl Fitness {
             return Some(Handicap::FULL_DISK);
         }
 
+        // A long stall must not vanish behind the disk, because it puts the lease at risk (L17).
         let slow_save = self.slow_save(now);
-        let sync = self.last.filter(|took| *took > QUICK).map(|took| slow_save.unwrap_or(took));
+        let disk_wait = slow_save.filter(|_| self.stalls.last() < SLOW);
+        let sync = self.last.filter(|took| *took > QUICK).map(|took| disk_wait.unwrap_or(took));
         let disk = sync.map(|delay| Handicap { cause: Cause::SlowDisk, delay });
         let wait = slow_save.filter(|_| self.stalls.are_frequent(now)).or(self.stalls.recent(now));
         let stall = wait.map(|delay| Handicap { cause: Cause::Stalls, delay });
@@ -253,7 +259,8 @@ impl Fitness {
 
     /// Whether only further tests can show that the node is fit again.
     pub(crate) fn is_in_doubt(&self) -> bool {
-        self.rest.is_some() || self.failure.is_some() || self.last > Some(QUICK)
+        let is_slow = self.last > Some(QUICK) || self.outlasting.is_some();
+        self.rest.is_some() || self.failure.is_some() || is_slow
     }
 
     /// Whether the last test is too old to tell that the node can save.
@@ -263,7 +270,7 @@ impl Fitness {
 
     /// The duration of the last test, or of the running one if that is longer.
     fn sync_time(&self, now: Time) -> Duration {
-        let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled()));
+        let running = self.running.map(|test| now.since(test.began).saturating_sub(test.stalled));
         self.last.max(running).unwrap_or_default()
     }
 
@@ -273,9 +280,9 @@ impl Fitness {
     /// would join members that only stall, and taking a hold would then outlast its time to live.
     fn slow_save(&self, now: Time) -> Option<Duration> {
         let running = self.running.map(|test| now.since(test.began));
-        let ended = self.outlasting.filter(|(_, end)| now.since(*end) < SLOW_SAVE_LIFETIME);
+        let ended = self.outlasting.map(|(took, _)| took);
 
-        running.filter(|took| self.outlasts_stall(*took, now)).max(ended.map(|(took, _)| took))
+        running.filter(|took| self.outlasts_stall(*took, now)).max(ended)
     }
 
     fn outlasts_stall(&self, took: Duration, now: Time) -> bool {
@@ -302,16 +309,10 @@ impl Fitness {
     /// Returns the reason for the present rest, with its last measurement.
     pub(crate) fn if_resting(&self, now: Time) -> Option<Handicap> {
         let cause = self.rest?;
-        if matches!(cause, Cause::Stalls | Cause::SlowDisk)
-            && let Some(delay) = self.slow_save(now)
-        {
-            return Some(Handicap { cause: Cause::SlowDisk, delay });
-        }
-
         let delay = match cause {
-            Cause::SlowDisk => self.sync_time(now),
+            Cause::SlowDisk => self.slow_save(now).unwrap_or_else(|| self.sync_time(now)),
             Cause::CannotSave | Cause::FullDisk => Duration::ZERO,
-            Cause::Stalls => self.stalls.last(),
+            Cause::Stalls => self.slow_save(now).unwrap_or_else(|| self.stalls.last()),
         };
         Some(Handicap { cause, delay })
     }

@@ -477,17 +477,14 @@ fn starved_machine_with_a_slow_disk_returns_to_its_equals() {
         fleet.stop(&[3]);
         for at in 0..4 {
             fleet.starve(at);
-            fleet.slow_down_disk(at, secs(6));
+            fleet.slow_down_disk(at, secs(4));
         }
-        fleet.start(3);
 
-        // The members test their disks only while a write is waiting.
-        let _writer = fleet.spawn(0, async {
-            let client = connect().await;
-            for round in 0..20 {
-                drop(client.set("motd", round.to_string()).await);
-            }
-        });
+        // The members learn of their disks from a write, and then have nothing to do.
+        fleet.call(0, async |client| client.set("motd", "hello").await.unwrap());
+        fleet.wait(secs(40));
+
+        fleet.start(3);
         assert!(fleet.run_until(secs(120), |fleet| fleet.has_member(3)));
     });
 }
