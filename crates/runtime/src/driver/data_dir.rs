@@ -591,7 +591,7 @@ mod tests {
         let State::Idle(log, _) = &mut journal(&mut task).state else { panic!("not idle") };
         log.fill();
 
-        let failure = failure_of(node, task).await;
+        let failure = Box::pin(failure_of(node, task)).await;
         assert!(failure.contains("order-") && failure.contains("free some space"), "{failure}");
     }
 
@@ -602,7 +602,7 @@ mod tests {
         journal.writer = Writer::hanging();
         journal.timeout_seconds = 2;
 
-        let failure = failure_of(node, task).await;
+        let failure = Box::pin(failure_of(node, task)).await;
         assert!(failure.contains("the disk did not respond for 2 s"), "{failure}");
     }
 
