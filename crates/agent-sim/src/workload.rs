@@ -97,7 +97,7 @@ impl Workload {
 
     /// Returns once an ordered message, a lock and a job have worked on this machine.
     pub(crate) async fn await_progress(self: Rc<Self>, machine: String, dice: Dice) {
-        self.use_majority(&mut User::connect(machine, self.setup, dice).await).await;
+        self.use_majority(&mut User::connect(machine, self.setup, dice).await.patient()).await;
     }
 
     /// Like [`Self::await_progress`], and another agent also has to confirm a published message.

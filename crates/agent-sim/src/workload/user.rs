@@ -19,6 +19,8 @@ pub(super) struct User {
     pub(super) client: Client,
     pub(super) dice: Dice,
     longest_pause: Duration,
+    /// The time limits of its calls, in seconds.
+    limits: &'static [u64],
 }
 
 /// What a writer knows about its message.
@@ -34,12 +36,20 @@ pub(super) enum Answer {
 impl User {
     pub(super) async fn connect(machine: String, setup: Setup, dice: Dice) -> Self {
         let longest_pause = PAUSE * (setup.machines + setup.observers) as u32;
-        Self { machine, client: connect().await, dice, longest_pause }
+        Self { machine, client: connect().await, dice, longest_pause, limits: &[2, 8, 20] }
+    }
+
+    /// Lets each call wait for two minutes.
+    ///
+    /// A call that gives up loses its turn. The programs of stalling machines hold a lock for many seconds each, so no
+    /// fair queue could serve short calls behind them.
+    pub(super) fn patient(self) -> Self {
+        Self { limits: &[120], ..self }
     }
 
     /// Returns the client with a time limit that a fault may or may not outlast.
     pub(super) fn limited(&mut self, judge: &Rc<Judge>) -> Limited {
-        Limited::new(&self.client, secs(self.dice.pick(&[2, 8, 20])), judge)
+        Limited::new(&self.client, secs(self.dice.pick(self.limits)), judge)
     }
 
     /// Returns the size of a batch. Most are short, and some exceed one block.
