@@ -75,6 +75,7 @@ struct Hold {
     id: HoldId,
     ttl: Duration,
     until: Time,
+    is_renewed: bool,
     must_return: bool,
     loss: Option<Loss>,
 }
@@ -159,12 +160,18 @@ impl Session {
         }
     }
 
-    /// Returns whether the client starts only after a renewal, because its take has used up most of the time to live (L17).
+    /// Returns whether the client starts only after a renewal, because its take has used up much of the time to live (L17).
     ///
     /// Suppose the ttl is 10 s, and the take waits 9 s for a view change and a slow disk. The ttl counts from the request, so
     /// the client would be stopped just after its start. A renewal waits for no disk. A detached client renews by itself.
+    ///
+    /// The first renewal waits for the one that the agent has under way for other holds. If members stall, each of the two
+    /// takes as long as the take, so that may use only a quarter of the ttl.
     pub fn awaits_renewal(&self) -> bool {
-        let is_short = |hold: &Hold| hold.until < self.now + hold.ttl / 2;
+        let is_short = |hold: &Hold| {
+            let needed = if hold.is_renewed { hold.ttl / 2 } else { hold.ttl / 4 * 3 };
+            hold.until < self.now + needed
+        };
 
         self.stage == Stage::Waiting
             && self.config.take != Take::Detached
@@ -242,7 +249,8 @@ impl Session {
 
     fn add_hold(&mut self, id: HoldId, ttl: Duration, sent: Time) {
         let until = self.start_of_ttl(sent) + ttl;
-        self.hold = Some(Hold { id, ttl, until, must_return: false, loss: None });
+        self.hold =
+            Some(Hold { id, ttl, until, is_renewed: false, must_return: false, loss: None });
         self.request = Request::NotBefore(self.now);
     }
 
@@ -272,7 +280,10 @@ impl Session {
         hold.must_return = must_return;
 
         match is_extended {
-            Ok(true) => hold.until = hold.until.max(start + hold.ttl),
+            Ok(true) => {
+                hold.until = hold.until.max(start + hold.ttl);
+                hold.is_renewed = true;
+            }
             Ok(false) => {}
             // A break is meant for the client, so a guard does not save it.
             Err(loss @ Loss::Broken(_)) => self.stop(loss),

@@ -312,6 +312,15 @@ fn waiting_client_gets_one_more_take_if_the_first_comes_too_late() {
 }
 
 #[test]
+fn waiting_client_starts_after_one_renewal_among_stalling_members() {
+    let mut session = waiting(Take::Required);
+    assert_eq!(session.at(4000, TAKEN), []);
+
+    let slow_renewal = renewed(4000, Ok(true), false);
+    assert_eq!(session.at(8000, slow_renewal), [Announce(Some(ID)), ReleaseGuard]);
+}
+
+#[test]
 fn waiting_client_starts_only_after_a_renewal_if_its_take_was_slow() {
     let after_slow_take = || {
         let mut session = waiting(Take::Required);
