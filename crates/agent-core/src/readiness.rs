@@ -51,6 +51,8 @@ pub struct Readiness {
     /// The last view, and when the leases of the members that it has removed end.
     leases_end: Option<(u64, Time)>,
     lacks_majority: bool,
+    /// Whether the group may have continued without this member, while that lacked its majority.
+    doubts_view: bool,
     hands_over: bool,
     /// The lowest [`Facts::clock_offset`] since the start, or since another agent has accepted the clock.
     accepted_offset: Option<Duration>,
@@ -97,6 +99,8 @@ impl Readiness {
         group_id: Option<u64>,
         now: Time,
     ) -> bool {
+        self.doubts_view = false;
+
         let leases_end = now + longest_elsewhere(lease);
         let is_first = self.leases_end.replace((number, leases_end)).is_none();
         self.start_wait.get_or_insert(if joins { leases_end } else { now });
@@ -133,6 +137,7 @@ impl Readiness {
     /// Notes that the own node has lost or regained its majority.
     pub fn on_quorum(&mut self, regained: bool) {
         self.lacks_majority = !regained;
+        self.doubts_view |= !regained;
         self.was_cut_off |= !regained && self.has_been_connected;
     }
 
@@ -186,8 +191,12 @@ impl Readiness {
             return true;
         }
 
+        // Suppose B leaves, and its vote lets A continue alone. C is cut off from A, and later reaches the restarted B. That
+        // is a majority of C's view, but both lack the values of A. Only a new view, or hearing all members, rules that out.
+        self.doubts_view &= facts.path == Path::Own && !(is_connected && progress.has_steady_view);
+
         let has_compared = progress.has_compared && now >= self.resumes_until;
-        if is_connected && has_compared && has_source {
+        if is_connected && has_compared && has_source && !self.doubts_view {
             self.is_stale = false;
         }
 

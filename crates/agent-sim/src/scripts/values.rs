@@ -230,3 +230,25 @@ fn removed_members_do_not_vouch_for_each_other() {
         assert_eq!(fleet.join(reader).payload, "new");
     });
 }
+
+/// The third member has left last, with the vote for a view that it has never installed.
+#[test]
+fn restarted_voter_does_not_make_an_old_view_current() {
+    on_fleet(Setup { latency: millis(20), ..Setup::of(3) }, |fleet| {
+        set(fleet, 0, "old");
+        fleet.terminate(1);
+        fleet.wait(millis(700));
+        fleet.cut_link(0, 2);
+        fleet.wait(secs(10));
+        set(fleet, 0, "new");
+        fleet.wait(secs(10));
+
+        fleet.cut_link(0, 1);
+        fleet.start(1);
+        let reader = fleet.spawn(2, first_without_warning());
+        fleet.wait(secs(3));
+
+        fleet.heal();
+        assert_eq!(fleet.join(reader).payload, "new");
+    });
+}
