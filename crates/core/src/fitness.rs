@@ -92,7 +92,7 @@ pub(crate) struct Fitness {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Test {
     began: Time,
-    /// The total length of the stalls since then. It does not count against the disk while the result may be on its way.
+    /// The total length of the stalls since then. None of them counts against the disk before the result arrives.
     stalled: Duration,
     /// The two longest of them, the shorter one first.
     longest: [Duration; 2],
@@ -274,7 +274,7 @@ impl Fitness {
         self.last.max(running).unwrap_or_default()
     }
 
-    /// The time for which other members wait for a save of this node, if its stalls alone do not explain that.
+    /// Returns how long other members wait for a save of this node, if that is much longer than one stall.
     ///
     /// Suppose a process stalls for 2 s at a time, and its disk needs 4 s. Without two stalls, its test looks quick. It
     /// would join members that only stall, and taking a hold would then outlast its time to live.
