@@ -330,6 +330,25 @@ fn force_accepts_the_loss() {
     }
 }
 
+#[test]
+fn force_works_beside_a_running_witness() {
+    on_fleet(durable(3), |fleet| {
+        set(fleet, 0, "new");
+        fleet.stop(&[2]);
+        (0..2).for_each(|at| fleet.cut_power(at));
+        (0..2).for_each(|at| fleet.damage(at, VALUES, Damage::Empty));
+
+        (0..3).for_each(|at| fleet.start(at));
+        assert_eq!(get(fleet, 0), None);
+        let (at, request) = fleet.advised_force(0).unwrap();
+        fleet.force(at, request).unwrap();
+
+        // The witness passes on the value that it has kept.
+        fleet.wait(secs(10));
+        assert_eq!(get(fleet, 0).as_deref(), Some("new"));
+    });
+}
+
 /// The witness becomes a member, and the other one fails before the witness has saved anything.
 #[test]
 fn newcomer_does_not_vouch_before_it_has_saved_its_copy() {

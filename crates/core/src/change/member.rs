@@ -104,13 +104,13 @@ impl MemberState {
     }
 
     /// The set with the witness, if the ballot of this member may need it. Otherwise it is spared the saves, which would
-    /// delay a witness that is about to join, and block one with a slow disk.
+    /// delay a witness that is about to join, and block one with a slow disk. A recovery always waits for its promise.
     pub(super) fn asked_witness(&self, node: &Local) -> u64 {
         let both_stay = self.keep(node) & !self.ending.leavers == self.all();
         let is_overdue = self.paxos.proposer.as_ref().is_some_and(|proposer| proposer.is_overdue);
 
         let is_needless = both_stay && !is_overdue && self.ending.failures == 0;
-        if is_needless { 0 } else { self.witness_set() }
+        if is_needless && self.ending.forcing.is_none() { 0 } else { self.witness_set() }
     }
 
     /// The other voters that get the requests of this member's ballot.
