@@ -109,7 +109,7 @@ impl PublishBuilder {
     }
 
     /// Sets or removes the value only if it still has this version. Otherwise the call fails with
-    /// [`Conflict`](ErrorKind::Conflict). This replaces an earlier condition.
+    /// [`Conflict`](crate::ErrorKind::Conflict). This replaces an earlier condition.
     pub fn if_version(mut self, version: Version) -> Self {
         self.mode = Mode::Conditional(Some(version));
         self
