@@ -92,7 +92,7 @@ pub(crate) struct Fitness {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Test {
     began: Time,
-    /// The total length of the stalls since then. None of them counts against the disk before the result arrives.
+    /// The sum of the stalls since the test began. While the test runs, this time does not count against the disk.
     stalled: Duration,
     /// The two longest of them, the shorter one first.
     longest: [Duration; 2],
