@@ -29,6 +29,8 @@ const RESUME_TIME: Duration = Duration::from_secs(1);
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 /// News that is on its way for a shorter time is no reason for doubt.
 const LAG_MAX: Duration = Duration::from_secs(1);
+/// An observer asks its member every five seconds. An older answer no longer vouches for its values.
+const STATUS_AGE_MAX: Duration = Duration::from_secs(8);
 /// Agents with a group key refuse each other if their clocks differ by more than this.
 const CLOCK_JUMP_MAX: Duration = Duration::from_hours(24);
 
@@ -72,6 +74,10 @@ pub struct Readiness {
     was_cut_off: bool,
     /// Whether it has been without its group or a source, and has not compared its values with current ones since.
     is_stale: bool,
+    /// When its values last changed.
+    changed: Time,
+    /// From this time on, an observer lacks values that its member has had for too long.
+    trails_from: Option<Time>,
 }
 
 // The inputs.
@@ -163,6 +169,7 @@ impl Readiness {
         let now = facts.now;
         let was_paused = now.since(self.reported) > PAUSE_MIN;
         let has_news = progress.changes != self.progress.changes || progress.fetches_rumors;
+        self.compare_with_member(progress.values_hash, facts);
         self.progress = progress;
         self.reported = now;
         self.accepted_offset = self.accepted_offset.into_iter().chain([facts.clock_offset]).min();
@@ -214,6 +221,24 @@ impl Readiness {
         }
         false
     }
+
+    /// The links of an observer have no heartbeats, so a stalled one looks idle. It shows only in a table that differs
+    /// from that of the member, and does not change.
+    fn compare_with_member(&mut self, own_hash: u64, facts: &Facts) {
+        if own_hash != self.progress.values_hash {
+            self.changed = facts.now;
+        }
+
+        self.trails_from = match facts.path {
+            Path::Member { values_hash, age, .. } if values_hash != own_hash => {
+                // A recent change may have been on its way to the member instead.
+                let was_quiet = facts.now.since(self.changed) > age + LAG_MAX;
+                let from = self.trails_from.unwrap_or(facts.now + LAG_MAX.saturating_sub(age));
+                was_quiet.then_some(from)
+            }
+            _ => None,
+        };
+    }
 }
 
 // The answers.
@@ -259,7 +284,7 @@ impl Readiness {
             Need::Values => self.values(facts),
             Need::Group => {
                 self.group(facts)?;
-                Reason::Behind.when(matches!(facts.path, Path::Member { age, .. } if age > LAG_MAX))
+                Reason::Behind.when(facts.path.age() > LAG_MAX)
             }
             Need::Jobs => {
                 self.check(Need::Group, facts)?;
@@ -377,6 +402,8 @@ impl Readiness {
 
         let lags = self.progress.lacks_since.is_some_and(|since| facts.now.since(since) > LAG_MAX);
         Reason::Behind.when(lags || self.progress.misses_values)?;
+        Reason::Behind.when(self.trails_from.is_some_and(|from| from <= facts.now))?;
+        Reason::Behind.when(facts.path.age() > STATUS_AGE_MAX)?;
         Reason::Behind.when(self.is_stale || self.was_cut_off || self.catch_up.is_some())
     }
 

@@ -125,9 +125,18 @@ pub enum Path {
         has_majority: bool,
         /// Its own doubt about [`Need::Group`].
         doubt: Option<Reason>,
+        /// The hash of its values.
+        values_hash: u64,
         /// The time since it has said so.
         age: Duration,
     },
+}
+
+impl Path {
+    /// Returns the age of the member's last answer. The own node needs none.
+    pub(super) fn age(self) -> Duration {
+        if let Self::Member { age, .. } = self { age } else { Duration::ZERO }
+    }
 }
 
 impl Need {

@@ -175,12 +175,14 @@ impl GroupState {
 
     /// Returns the verdicts for clients. `position` is the last one that the group is known to have.
     pub(crate) fn describe(&self, position: u64) -> v1::Readiness {
+        let progress = self.readiness.borrow().progress();
         v1::Readiness {
             service: self.doubt(Need::Serve),
             retain: self.doubt(Need::Retain),
             values: self.doubt(Need::Values),
             group: self.doubt(Need::Group),
-            position: position.max(self.readiness.borrow().progress().view_position),
+            position: position.max(progress.view_position),
+            values_hash: progress.values_hash,
         }
     }
 
@@ -215,7 +217,8 @@ fn path_through(member: &v1::StatusResponse, age: Duration) -> Path {
         v1::Reason::NoMajority => Reason::NoMajority,
         _ => Reason::Behind,
     });
-    Path::Member { has_majority: member.quorum, doubt, age }
+    let values_hash = member.readiness.map_or(0, |it| it.values_hash);
+    Path::Member { has_majority: member.quorum, doubt, values_hash, age }
 }
 
 fn to_api(reason: Reason) -> v1::Reason {

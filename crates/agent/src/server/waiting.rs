@@ -130,7 +130,7 @@ impl Waiting {
             retain: outside,
             values: outside,
             group: outside,
-            position: 0,
+            ..<_>::default()
         };
 
         v1::StatusResponse {

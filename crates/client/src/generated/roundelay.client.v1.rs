@@ -1231,6 +1231,9 @@ pub struct Readiness {
     /// A reader is current once it has the ordered messages up to this position. An observer may still be copying them.
     #[prost(uint64, tag = "5")]
     pub position: u64,
+    /// Agents with the same values have the same hash.
+    #[prost(fixed64, tag = "6")]
+    pub values_hash: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Doubt {

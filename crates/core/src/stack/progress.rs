@@ -31,6 +31,8 @@ pub struct Progress {
     pub misses_values: bool,
     /// A number that grows with each change of its values.
     pub changes: u64,
+    /// The hash of its values, which is the same on nodes with equal tables.
+    pub values_hash: u64,
     /// Whether it has all rumors that its neighbours have announced.
     pub has_rumors: bool,
     /// Whether an informed neighbour has shown it all its rumors on the current link, or all other members have.
@@ -77,6 +79,7 @@ impl Stack {
             lacks_since: values.and_then(Values::lacks_since),
             misses_values: values.is_some_and(Values::misses_values),
             changes: values.map_or(0, |it| it.table().end()),
+            values_hash: values.map_or(0, |it| it.table().hash()),
             has_rumors: gossip.is_none_or(Gossip::has_caught_up),
             has_rumor_source: self.has_rumor_source(),
             fetches_rumors: gossip.is_some_and(Gossip::misses_rumors),

@@ -158,7 +158,7 @@ impl Table {
         self.end += u64::from(self.end > 0);
     }
 
-    pub(super) fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 

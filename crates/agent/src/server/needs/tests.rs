@@ -39,6 +39,7 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
         None => vec![
             (|_| {},                "-      -      -       -      -      -      -      -      yes"),
             (Agent::observes,       "-      -      -       -      -      -      -      -      yes"),
+            (Agent::follows_member, "-      -      -       -      -      -      -      -      yes"),
             (Agent::corrects_clock, "-      -      -       -      -      -      -      -      yes"),
             (Agent::meets_bad_clock,"-      -      -       -      -      -      -      -      yes"),
         ],
@@ -79,6 +80,8 @@ fn rows(reason: Option<Reason>) -> Vec<Row> {
             (Agent::reads_stale,    "-      -      -       -      warn   -      -      -      yes"),
             (Agent::is_among_stale, "-      -      -       -      warn   -      -      -      yes"),
             (Agent::has_slow_member,"-      -      -       -      -      warn   wait   -      yes"),
+            (Agent::has_mute_member,"-      -      -       -      warn   warn   wait   -      yes"),
+            (Agent::trails_member,  "-      -      -       -      warn   -      -      -      yes"),
             (Agent::lacks_jobs,     "-      -      -       -      -      -      wait   -      yes"),
         ],
         Some(Reason::Clock) => vec![
@@ -146,6 +149,11 @@ fn each_call_has_a_column() {
     assert_eq!(declared.collect::<BTreeSet<_>>(), listed.collect());
 }
 
+/// Returns a healthy member that has reported this hash some seconds ago.
+fn member(values_hash: u64, age: u64) -> Path {
+    Path::Member { has_majority: true, doubt: None, values_hash, age: Duration::from_secs(age) }
+}
+
 struct Agent {
     readiness: Readiness,
     facts: Facts,
@@ -179,7 +187,7 @@ impl Agent {
 
     fn observes(&mut self) {
         self.facts.members = 0;
-        self.facts.path = Path::Member { has_majority: true, doubt: None, age: Duration::ZERO };
+        self.facts.path = member(0, 0);
         self.progress.has_jobs = false;
     }
 
@@ -188,6 +196,7 @@ impl Agent {
         self.facts.path = Path::Member {
             has_majority: false,
             doubt: Some(Reason::NoMajority),
+            values_hash: 0,
             age: Duration::ZERO,
         };
     }
@@ -298,8 +307,25 @@ impl Agent {
     }
 
     fn has_slow_member(&mut self) {
-        self.facts.path =
-            Path::Member { has_majority: true, doubt: None, age: Duration::from_secs(4) };
+        self.facts.path = member(0, 4);
+    }
+
+    fn has_mute_member(&mut self) {
+        self.facts.path = member(0, 9);
+    }
+
+    /// The member has had other values for a second.
+    fn trails_member(&mut self) {
+        self.observes();
+        self.pass(2);
+        self.facts.path = member(1, 0);
+        self.pass(0);
+        self.pass(1);
+    }
+
+    fn follows_member(&mut self) {
+        self.trails_member();
+        self.progress.values_hash = 2;
     }
 
     fn lacks_jobs(&mut self) {
