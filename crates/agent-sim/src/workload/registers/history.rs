@@ -214,7 +214,11 @@ impl SequentialSpec for Register<'_> {
 
     fn is_valid_step(&mut self, step: &Step, (): &()) -> bool {
         match *step {
-            Step::Call(index) if !self.state.has_ended => self.apply(index) && self.is_new(),
+            Step::Call(index) if !self.state.has_ended => {
+                self.due_read().is_none_or(|read| read == index)
+                    && self.apply(index)
+                    && self.is_new()
+            }
             _ => {
                 self.state.has_ended = true;
                 true
@@ -224,6 +228,29 @@ impl SequentialSpec for Register<'_> {
 }
 
 impl<'a> Register<'a> {
+    /// Returns a read that can come next, and finds the present value. It changes nothing, so any order can begin with it.
+    fn due_read(&self) -> Option<usize> {
+        let History { calls, events } = self.history;
+        let is_open = |index: &usize| calls[*index].matters() && !self.state.done.contains(index);
+        let mut begun = BTreeSet::new();
+
+        for index in events.iter().copied().filter(is_open) {
+            let Call { request, reply, .. } = &calls[index];
+            // All later calls have to follow one that has ended.
+            if !begun.insert(index) && *reply != Reply::Unknown {
+                return None;
+            }
+
+            if let (Request::Read, Reply::Done(value)) = (request, reply)
+                && self.state.payload == value.as_ref().map(|it| it.payload)
+                && self.state.version == value.as_ref().map(|it| it.version.as_str())
+            {
+                return Some(index);
+            }
+        }
+        None
+    }
+
     /// Makes a call, and returns whether it gets its recorded reply.
     fn apply(&mut self, index: usize) -> bool {
         let Call { request, reply, .. } = &self.history.calls[index];

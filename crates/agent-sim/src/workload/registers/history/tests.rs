@@ -132,3 +132,9 @@ fn earlier_history_lacks_the_later_answers() {
     assert_eq!(history.before(history.began() + secs(1)).verdict(), Linearizable);
     assert_eq!(history.before(history.began() + secs(2)).verdict(), NotLinearizable);
 }
+
+#[test]
+fn many_equal_reads_do_not_exhaust_the_search() {
+    let reads = vec![read(None); 20];
+    assert_eq!(history(&[&reads, &[read(Some(1))]]).verdict(), NotLinearizable);
+}
