@@ -84,13 +84,24 @@ impl Registers {
         let Ok(guard) = client.lock_call(|it| it.lock(LOCK)).await else { return };
         self.fence.set(self.fence.get().max(guard.fence()));
 
-        if user.dice.one_in(4) && timeout(user.dice.up_to(secs(8)), guard.lost()).await.is_ok() {
+        let ignores_loss =
+            user.dice.one_in(4) && timeout(user.dice.up_to(secs(8)), guard.lost()).await.is_ok();
+        if ignores_loss {
             self.judge.record(&user.machine, Fact::IgnoredLoss);
             sleep(user.dice.up_to(secs(10))).await;
         }
 
+        tokio::select! {
+            biased;
+            _ = guard.lost(), if !ignores_loss => {}
+            () = self.work_as_holder(user, guard.fence(), asked) => {}
+        }
+        drop(guard.release().await);
+    }
+
+    async fn work_as_holder(&self, user: &mut User, fence: u64, asked: Duration) {
         for _ in 0..=user.dice.below(2) {
-            let is_replaced = guard.fence() < self.fence.get();
+            let is_replaced = fence < self.fence.get();
             let has_changed = self.call(user).await;
             if is_replaced {
                 self.judge.count("call of a replaced holder");
@@ -100,7 +111,6 @@ impl Registers {
                 self.judge.fail_unless(self.judge.if_disks_lost(asked), text);
             }
         }
-        drop(guard.release().await);
     }
 
     /// Makes up for a round with few changes, and then reads all of its topics.
