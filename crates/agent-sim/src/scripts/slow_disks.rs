@@ -219,3 +219,26 @@ fn holders_outlast_a_view_change_that_waits_for_a_slow_disk() {
         });
     }
 }
+
+#[test]
+fn new_holder_outlasts_the_removal_of_a_slow_disk() {
+    for delay in [0, 2] {
+        on_fleet(Setup { storage: Storage::Durable, ..Setup::of(5) }, |fleet| {
+            let _sender = fleet.spawn(1, async {
+                let client = connect().await.with_timeout(millis(500));
+                loop {
+                    drop(client.send("x").await);
+                    sleep(millis(100)).await;
+                }
+            });
+            fleet.slow_down_disk(4, millis(3300));
+            fleet.wait(secs(delay));
+            fleet.slow_down_disk(3, millis(5600));
+            assert!(fleet.run_until(secs(20), |it| it.has_printed(0, "the disk of n4 needs")));
+
+            let holder = fleet.hold(0, "service");
+            fleet.wait(secs(30));
+            assert!(holder.is_running());
+        });
+    }
+}

@@ -100,18 +100,21 @@ impl Rest {
         !staying.is_empty() && are_enough && 2 * no_better < known.len().max(1)
     }
 
-    /// Whether the lease needs a member that stalls, or the group will remove one. That view change waits for its promise,
-    /// and no lease is renewed meanwhile. A member that stalls and stays is no risk beside a steady majority.
+    /// Whether the lease needs a member that stalls, or the group will remove one that stalls or has a slow disk. That view
+    /// change may wait for a slow member, and no lease is renewed meanwhile. A member that stalls and stays is no risk
+    /// beside a steady majority.
     pub(super) fn is_lease_at_risk(&self, plan: &Plan, now: Time) -> bool {
-        let stalls = |voter: &&Voter| {
-            let handicap = self.reported(voter.name.id(), now);
-            handicap.is_some_and(|it| it.cause == Cause::Stalls && it.delay >= SLOW)
+        let slowed_by = |cause| {
+            plan.voters.iter().filter(move |voter| {
+                let handicap = self.reported(voter.name.id(), now);
+                handicap.is_some_and(|it| it.cause == cause && it.delay >= SLOW)
+            })
         };
         let will_go =
             |it: &Voter| it.is_automatic() && self.can_spare(&it.name, plan, &plan.voters, now);
 
-        let mut stalling = plan.voters.iter().filter(stalls);
-        2 * stalling.clone().count() >= plan.voters.len() || stalling.any(will_go)
+        2 * slowed_by(Cause::Stalls).count() >= plan.voters.len()
+            || slowed_by(Cause::Stalls).chain(slowed_by(Cause::SlowDisk)).any(will_go)
     }
 
     /// Whether the view can do without this member: most of its members stay, report no handicap, and bear a failure.
