@@ -220,3 +220,18 @@ fn member_that_has_used_up_its_reserve_catches_up_later() {
         assert_eq!(fleet.send(2, "afterwards"), last + 1);
     });
 }
+
+#[test]
+fn witness_replaces_a_full_member_that_it_cannot_reach() {
+    on_fleet(durable(3), |fleet| {
+        fleet.kill(2);
+        fleet.wait(secs(10));
+        fleet.cut_link(1, 2);
+        fleet.fill_disk(1);
+        fleet.start(2);
+        fleet.wait(secs(40));
+
+        fleet.send_bytes(0, 1).unwrap();
+        assert!(fleet.votes(2) && !fleet.votes(1) && fleet.time_job(0) < secs(2));
+    });
+}

@@ -176,7 +176,8 @@ impl ViewChange {
         let leavers = member.ending.leavers;
 
         if let Some(wait) = node.config.evict_slow {
-            let slow = each(member.paces.slow & !leavers).map(|p| &listed[p]);
+            let slow =
+                each((member.paces.slow | member.displaced(node)) & !leavers).map(|p| &listed[p]);
             let evicted = slow.filter(|slow| next.view.position_of(slow.id, slow.life).is_none());
             node.evictions.add(evicted.map(|slow| slow.life), wait, now);
         }

@@ -191,7 +191,7 @@ impl MemberState {
         // If the two members miss each other, each of them asks the witness. The better connected one is quicker.
         let heard = self.heard(node);
         if self.absent.has_witness {
-            return self.connectivity.mutual(heard);
+            return self.connectivity.mutual(heard) & !self.displaced(node);
         }
 
         let without_slow = self.fully_connected(heard, self.all() & !slow, node);

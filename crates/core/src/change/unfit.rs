@@ -72,6 +72,24 @@ impl MemberState {
         contains(slow, self.me) && !contains(self.keep_without(slow, node), self.me)
     }
 
+    /// The other one of two members, if it is unfit, and only its missing link keeps the witness out (W6).
+    ///
+    /// Suppose the disk of B is full, and B cannot reach the witness C. C could never join, so A could never save a job,
+    /// although A and C are a healthy majority.
+    pub(super) fn displaced(&self, node: &Local) -> u64 {
+        let Some(joiner) = self.witness().and_then(|id| self.joiners.asking.get(&id)) else {
+            return 0;
+        };
+        let fits = |keep| self.joiners.missing_link(self.view(), keep, joiner).is_none();
+        let has_waited = joiner.last.since(joiner.first) >= node.config.patience;
+        let is_kept_out = has_waited && fits(1 << self.me) && !fits(self.all());
+
+        let unable =
+            self.paces.unfit() | self.paces.behind() | self.incomplete(node) | self.ending.leavers;
+        let can_go_on = !contains(unable, self.me) && self.heard_witness() != 0;
+        if is_kept_out && can_go_on { self.other_unfit(node) } else { 0 }
+    }
+
     /// The other unfit members, if more than half of the view can work without them.
     fn dispensable_unfit(&self, node: &Local) -> u64 {
         let unfit = self.other_unfit(node);
