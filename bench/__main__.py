@@ -22,6 +22,7 @@ GROUPS = {
     "short": catalog.SHORT,
     "messages": catalog.MESSAGES,
     "store": catalog.STORE,
+    "clients": catalog.PYTHON,
     "fleet": catalog.FLEET,
 }
 SELECTIONS = {name: list(group) for name, group in GROUPS.items()} | {it: [it] for it in catalog.ALL}

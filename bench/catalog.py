@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from . import commands, corosync, history, nats, peers, readers, starved, store, workloads
+from . import commands, corosync, history, nats, peers, python, readers, starved, store, workloads
 from .servers import Consul, Etcd, FastEtcd, FastRoundelay, Roundelay, Service
 from .trial import Figures, Trial
 
@@ -323,6 +323,43 @@ STORE = {
     ),
 }
 
+PYTHON = {
+    "python-values": Benchmark(
+        partial(python.roundelay, program="roundelay_values"),
+        [
+            Row("sets", "`set` with 64 callers", "/s"),
+            Row("gets", "`get` with 64 callers", "/s"),
+            Row("set", "`set` with one caller", "/s"),
+            Row("get", "`get` with one caller", "/s"),
+            Row("lock", "`lock` with one caller", "/s"),
+        ],
+        {"etcd": python.etcd},
+        rounds=3,
+    ),
+    "python-messages": Benchmark(
+        partial(python.roundelay, program="roundelay_messages"),
+        [
+            Row("send", "`send` with 64 callers", "/s"),
+            Row("read", "read ordered messages", "/s"),
+            Row("named", "the same with saved progress", "/s"),
+            Row("publish", "publish and subscribe", "/s"),
+        ],
+        {"NATS": python.jetstream},
+        rounds=3,
+    ),
+    "python-single": Benchmark(
+        partial(python.roundelay, program="single_calls"),
+        [
+            Row("set", "`roundelay.set` in a loop", "/s"),
+            Row("get", "`roundelay.get` in a loop", "/s"),
+            Row("aio_set", "`aio.set` in a loop", "/s"),
+            Row("aio_get", "`aio.get` in a loop", "/s"),
+        ],
+        {"the Rust client": python.rust},
+        rounds=3,
+    ),
+}
+
 FLEET = {
     "join": Benchmark(
         workloads.join,
@@ -370,7 +407,7 @@ STALLS = {
     ),
 }
 
-ALL = COMPARISON | SHORT | MESSAGES | STORE | STALLS | FLEET
+ALL = COMPARISON | SHORT | MESSAGES | STORE | PYTHON | STALLS | FLEET
 #: The title of the table in bench/README.md. The other tables are in the manual.
 WITHOUT_PEER = "results without a peer"
 TABLES = {
@@ -378,6 +415,7 @@ TABLES = {
     "other results": {name: it for name, it in (SHORT | FLEET).items() if it.peers},
     "results for messages": MESSAGES,
     "results for values": STORE,
+    "results for Python": PYTHON,
     "results beside short stalls": STALLS,
     WITHOUT_PEER: {name: it for name, it in (COMPARISON | SHORT | FLEET).items() if not it.peers},
 }

@@ -90,7 +90,7 @@ def publish_each(trial: Trial) -> float:
 
 def jetstream(trial: Trial, storage: str) -> float:
     """Returns the seconds until a stream with three replicas has confirmed all lines."""
-    ports = _start_stream(trial, storage)
+    ports = start_stream(trial, storage)
     writer = Connection(trial, ports[0], b"ack")
     messages = [_message(b"s ack", line) for line in _lines(trial)]
     windows = [messages[first : first + WINDOW] for first in range(0, len(messages), WINDOW)]
@@ -110,7 +110,7 @@ def jetstream(trial: Trial, storage: str) -> float:
 
 def replay(trial: Trial, count: int, parts: Iterable[list[bytes]]) -> float:
     """Returns the lines per second that a reader gets from the files of a stream with three replicas."""
-    ports = _start_stream(trial, "file")
+    ports = start_stream(trial, "file")
     writer = Connection(trial, ports[0], b"ack")
     for part in parts:
         writer.send(b"".join(_message(b"s ack", line) for line in part))
@@ -145,7 +145,7 @@ def replay(trial: Trial, count: int, parts: Iterable[list[bytes]]) -> float:
     return count / (time.perf_counter() - began)
 
 
-def _start_stream(trial: Trial, storage: str) -> list[int]:
+def start_stream(trial: Trial, storage: str) -> list[int]:
     """Creates the stream `s` with a replica on each server. Returns their ports for clients."""
     server, ports = _start(trial, "--jetstream")
     control = Connection(trial, ports[0], b"answer")

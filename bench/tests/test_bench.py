@@ -59,6 +59,8 @@ PEERS = {
     "publish-python": ["NATS"],
     "publish-rust": ["NATS"],
     "publish-single-rust": ["NATS"],
+    "python-values": ["etcd"],
+    "python-messages": ["NATS"],
 }
 
 
