@@ -12,8 +12,10 @@ DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
 # `make before` puts the sources and the program of a commit into a directory below this one.
 BEFORE_DIR = $(abspath $(TARGET_DIR))/before
 
-# Packages (CONTRIBUTING.md). With PROGRAM=FILE, they contain that program instead of a new build.
+# Packages (CONTRIBUTING.md). With PROGRAM=FILE, they contain that program instead of a new build. LIBRARY=FILE does the
+# same for the library of the Python package.
 PROGRAM ?=
+LIBRARY ?=
 DIST ?= $(TARGET_DIR)/dist
 GLIBC ?= 2.17
 TRIPLE = $(shell uname -m)-unknown-linux-gnu
@@ -21,7 +23,7 @@ TARGETS ?= $(foreach processor,x86_64 aarch64,$(addprefix $(processor)-,unknown-
 ENGINE ?= podman
 IMAGE ?= roundelay
 # Packages and benchmarks do without the flag for tests in .cargo/config.toml.
-program dist crates bench: export RUSTFLAGS ?=
+program wheel dist crates bench: export RUSTFLAGS ?=
 
 # CROSS_TOOLCHAIN names the directory of another Rust toolchain, if the default one lacks the targets for other systems.
 CROSS = PATH="$(if $(CROSS_TOOLCHAIN),$(CROSS_TOOLCHAIN)/bin:)$$PATH"
@@ -46,6 +48,12 @@ PYTHON ?= python3
 PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients bench
 PYTEST = $(PYTHON) -m pytest --quiet --durations 20 -c python/pyproject.toml --rootdir python
 PYTHON_TESTS = python/tests packaging/tests
+# The native part of the Python package. The tests and the benchmarks each copy their build here.
+PYTHON_LIBRARY = python/src/roundelay/_native.abi3.so
+LIBRARY_FILE = libroundelay_python.$(if $(filter Darwin,$(shell uname)),dylib,so)
+# Takes it from the directory $(1). A running test keeps the file that it has loaded.
+use_library = cmp -s '$(1)/$(LIBRARY_FILE)' $(PYTHON_LIBRARY) || \
+  { cp '$(1)/$(LIBRARY_FILE)' $(PYTHON_LIBRARY).$$$$ && mv $(PYTHON_LIBRARY).$$$$ $(PYTHON_LIBRARY); }
 RELEASED_TESTS = $(wildcard python/tests/test_released*.py)
 
 # Ends a recipe line for the reason $(1). CI has to run everything, so that is a failure there.
@@ -69,7 +77,7 @@ TEST_PROGRAMS = $(sort $(notdir $(basename $(TEST_SOURCES:/main.rs=))))
 THREADS ?= 8
 
 .PHONY: help check test ci ci-full ci-tools fix fmt clippy doc deny proto lint-python lint-browser platforms check-arm64 instructions
-.PHONY: build-short-tests test-basics test-python-basics test-released-python sim-agents-short
+.PHONY: python-library build-short-tests test-basics test-python-basics test-released-python sim-agents-short
 .PHONY: build-tests python-env test-units test-docs test-simulator test-agents test-processes test-dashboard test-lecture test-python
 .PHONY: test-packages test-many-members test-slow-links test-arm64 model sim sim-agents sim-short demo fleet chaos fuzz upgrade released released-api before
 .PHONY: bench test-bench pictures python-if-possible lecture lecture-if-possible dist dist-targets program wheel deb image crates
@@ -116,10 +124,17 @@ ci-tools:
 # This includes the program as the tests use it, with debug assertions.
 build-tests:
 	$(TEST) --no-run
+	@$(MAKE) --no-print-directory python-library
 
 # `make test` needs no other test program.
 build-short-tests:
 	$(TEST) --no-run --lib --test it --test simulator --test agents
+	@$(MAKE) --no-print-directory python-library
+
+# With a test among the targets, this shares all libraries with the build of the tests.
+python-library:                      ## the native part of the Python package, for PYTHONPATH=python/src
+	$(CARGO) build --workspace --locked --profile $(TEST_PROFILE) --lib --test it
+	@$(call use_library,$(TARGET_DIR)/debug)
 
 python-env:                          ## a Python environment with the tools of the tests and the linters
 	@cmp -s python/requirements-dev.txt '$(PYTHON_ENV)/ready' || { rm -f '$(PYTHON_ENV)/ready' && \
@@ -187,7 +202,7 @@ test-bench: python-if-possible build-tests ## the driver and the probes of `make
 	@$(with_python) PROGRAM='$(DEBUG_PROGRAM)' PROBES='$(TARGET_DIR)/debug/examples/probes' \
 	  $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python bench/tests
 
-test-packages: program python-env    ## installs and uses every package, and runs the samples in all languages
+test-packages: program python-env python-library ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST) $(PYTHON_TESTS)
 
 test-many-members:                   ## follows the advice of `doctor` in a group of 34 members
@@ -235,7 +250,7 @@ cross_check = $(call cross,check,$(1),--target-dir '$(TARGET_DIR)/platforms' --c
 
 platforms:                           ## checks the code for macOS on arm64, the library for FreeBSD, and the workflows
 	@$(call with_tool,actionlint) $(CROSS) actionlint
-	@$(call with_tool,cargo-zigbuild) $(call cross_check,aarch64-apple-darwin) && \
+	@$(call with_tool,cargo-zigbuild) $(call cross_check,aarch64-apple-darwin,--package roundelay-cli --package roundelay-python) && \
 	  $(call cross_check,x86_64-unknown-freebsd,--package roundelay --no-default-features --features 'disk recording')
 
 check-arm64:                         ## checks the code for Linux on arm64
@@ -244,7 +259,7 @@ check-arm64:                         ## checks the code for Linux on arm64
 lint-python: python-if-possible
 	@$(with_python) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
-	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py packaging/licenses.py packaging/release.py bench/*.py
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients python/hatch_build.py packaging/library_api.py packaging/licenses.py packaging/release.py bench/*.py
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -274,7 +289,10 @@ EARLIER ?= $(EARLIER_SOURCE)/target/release/roundelay
 
 bench: $(if $(EARLIER),$(EARLIER_SOURCE) $(EARLIER))
 bench: python-env                    ## the tables and the plot of docs/performance.md; ARGS=--help lists the options
+	-$(PYTHON) -m pip install --quiet --only-binary :all: -r bench/requirements.txt
 	$(if $(PROGRAM),,$(CARGO) build --release --locked)
+	$(CARGO) build --release --locked --package roundelay-python --target-dir '$(BENCH_DIR)'
+	@$(call use_library,$(BENCH_DIR)/release)
 	$(CARGO) build --release --locked --package roundelay-probes --example probes --target-dir '$(BENCH_DIR)'
 	@PYTHONPATH=python/src $(PYTHON) -m bench --program '$(or $(PROGRAM),$(TARGET_DIR)/release/roundelay)' \
 	  $(if $(EARLIER),--earlier '$(EARLIER)' '$(EARLIER_SOURCE)/python/src') \
@@ -351,11 +369,12 @@ endif
 	strip -o '$(DIST)/roundelay' '$(or $(PROGRAM),$(TARGET_DIR)/$(TRIPLE)/release/roundelay)'
 	$(PYTHON) packaging/licenses.py roundelay-cli $(TRIPLE) >'$(DIST)/LICENSES.txt'
 
-wheel: program                       ## the Python wheel, with program and client (needs hatchling)
+wheel: program                       ## two Python wheels: with program and client, and with only the client (needs hatchling)
+	$(if $(LIBRARY),,$(CARGO) zigbuild --release --locked --target $(TRIPLE).$(GLIBC) --package roundelay-python)
 	rm -f '$(DIST)'/roundelay-*.whl
-	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && \
-	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_LICENSES="$$dist/LICENSES.txt" WHEEL_PLATFORM=manylinux_$${glibc}_$$(uname -m) \
-	  $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
+	strip -o '$(DIST)/$(LIBRARY_FILE)' '$(or $(LIBRARY),$(TARGET_DIR)/$(TRIPLE)/release/$(LIBRARY_FILE))'
+	glibc=$$(packaging/glibc.sh '$(DIST)/roundelay' '$(DIST)/$(LIBRARY_FILE)') && PYTHON='$(PYTHON)' packaging/wheels.sh \
+	  '$(DIST)' '$(DIST)/roundelay' '$(DIST)/$(LIBRARY_FILE)' $(TRIPLE) manylinux_$${glibc}_$$(uname -m)
 
 deb: program                         ## the Debian package
 	rm -f '$(DIST)'/roundelay_*.deb
@@ -371,5 +390,6 @@ dist-targets:                        ## installs the Rust libraries for all TARG
 	rustup target add $(TARGETS)
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --exclude roundelay-agent-sim --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes --locked --allow-dirty
+	$(CARGO) package --workspace --exclude roundelay-agent-sim --exclude roundelay-fuzz --exclude roundelay-lecture-wasm --exclude roundelay-probes \
+	  --exclude roundelay-python --locked --allow-dirty
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds an archive and a wheel for each target whose Rust library is installed, and a file with their checksums.
+# Builds an archive and two wheels for each target whose Rust library is installed, and a file with their checksums.
 # `make dist` runs this in the root of the repository. Usage: dist.sh OUTPUT-DIRECTORY TARGET...
 set -eu
 mkdir -p "$1"
@@ -19,11 +19,11 @@ for target; do
         continue
     fi
 
-    processor=${target%%-*}
+    processor=${target%%-*} extension=so library_flags=
     case $target in
     *-gnu) linked=$target.$GLIBC platform=manylinux_${GLIBC}_$processor ;;
-    *-musl) linked=$target platform=musllinux_1_1_$processor ;;
-    *-darwin) linked=$target platform=macosx_11_0_$(echo "$processor" | sed s/aarch64/arm64/) ;;
+    *-musl) linked=$target platform=musllinux_1_2_$processor library_flags='-C target-feature=-crt-static' ;;
+    *-darwin) linked=$target extension=dylib platform=macosx_11_0_$(echo "$processor" | sed s/aarch64/arm64/) ;;
     *) echo "no wheel is defined for $target" >&2 && exit 1 ;;
     esac
     cargo zigbuild --release --locked --target "$linked"
@@ -34,8 +34,10 @@ for target; do
     cp -R "$program" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT deploy "$work/$name"
     "$PYTHON" packaging/licenses.py roundelay-cli "$target" >"$work/$name/LICENSES.txt"
     tar -C "$work" --owner=0 --group=0 -czf "$dist/$name.tar.gz" "$name"
-    WHEEL_PROGRAM=$work/$name/roundelay WHEEL_LICENSES=$work/$name/LICENSES.txt WHEEL_PLATFORM=$platform \
-        "$PYTHON" -m hatchling build --target wheel --directory "$dist"
+
+    # A library cannot be static.
+    RUSTFLAGS="${RUSTFLAGS:-} $library_flags" cargo zigbuild --release --locked --target "$linked" --package roundelay-python
+    packaging/wheels.sh "$dist" "$program" "${program%/*}/libroundelay_python.$extension" "$target" "$platform"
 done
 
 cd "$dist"

@@ -21,10 +21,10 @@ def cargo(*arguments: str) -> str:
     return done.stdout
 
 
-def linked_crates(package: str, target: str) -> list[dict[str, Any]]:
+def linked_crates(packages: list[str], target: str) -> list[dict[str, Any]]:
     # The metadata alone would include crates that only the tests of the workspace turn on.
-    selection = [f"--package={package}", f"--target={target}", "--edges=normal,no-proc-macro"]
-    tree = cargo("tree", *selection, "--prefix=none", "--color=never")
+    selection = [*(f"--package={each}" for each in packages), f"--target={target}"]
+    tree = cargo("tree", *selection, "--edges=normal,no-proc-macro", "--prefix=none", "--color=never")
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, flags=re.MULTILINE))
 
     metadata = json.loads(cargo("metadata", f"--filter-platform={target}", "--format-version=1"))
@@ -39,12 +39,12 @@ def license_texts(crate: dict[str, Any]) -> list[str]:
     return [file.read_text(encoding="utf-8").strip() for file in files]
 
 
-def notice(package: str, target: str) -> str:
+def notice(packages: list[str], target: str) -> str:
     """Returns the list of all parts, followed by each license text once."""
     parts = ["the standard library of Rust: MIT OR Apache-2.0"]
     users: defaultdict[str, set[str]] = defaultdict(set)
 
-    for crate in linked_crates(package, target):
+    for crate in linked_crates(packages, target):
         parts.append(f"{crate['name']} {crate['version']}: {crate['license']}")
         for text in license_texts(crate):
             users[text].add(crate["name"])
@@ -62,11 +62,11 @@ def notice(package: str, target: str) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("package", help="the crate of the program, such as roundelay-cli")
-    parser.add_argument("target", help="its Rust target, such as x86_64-unknown-linux-gnu")
+    parser.add_argument("packages", nargs="+", help="the crates of the files, such as roundelay-cli")
+    parser.add_argument("target", help="their Rust target, such as x86_64-unknown-linux-gnu")
     arguments = parser.parse_args()
 
-    print(notice(arguments.package, arguments.target))
+    print(notice(arguments.packages, arguments.target))
 
 
 if __name__ == "__main__":

@@ -68,6 +68,3 @@ jobs:
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
           cargo install --locked cargo-deny
           cargo deny --locked check advisories
-      - name: Check the dependencies of the Python client
-        if: ${{ !cancelled() }}
-        run: pipx run pip-audit ./python

@@ -52,13 +52,18 @@ jobs:
           make dist-targets
           python3 -m venv target/python
           target/python/bin/pip install -r packaging/requirements.txt
-      - name: Build the archive and the wheel
+      - name: Build the archive and the wheels
         run: make dist
       - name: Run three agents from the archive
         if: contains(matrix.target, 'linux')
         run: |
           tar -xf target/dist/roundelay-*.tar.gz -C "$RUNNER_TEMP" --strip-components 1
           PATH="$RUNNER_TEMP:$PATH" packaging/tests/walk.sh 127.0.0.1:{7001,7002,7003}
+      - name: Load the client from its wheel
+        if: endsWith(matrix.target, 'gnu')
+        run: |
+          target/python/bin/pip install target/dist/*-0client-*.whl
+          target/python/bin/python -c 'import roundelay'
       - name: Build the Debian package
         if: endsWith(matrix.target, 'gnu')
         env:
@@ -140,6 +145,9 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release download "$TAG" --repo "$REPOSITORY" --pattern '*.whl' --dir dist
+      # pip would prefer these to the wheels with the program.
+      - name: Leave out the wheels with only the client
+        run: rm dist/*-0client-*.whl
       - uses: pypa/gh-action-pypi-publish@release/v1
         with:
           skip-existing: true

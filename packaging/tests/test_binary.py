@@ -3,23 +3,17 @@
 import os
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 import pytest
 
-from processes import PROGRAM, ROOT, group, require, run
+from processes import LIBRARY, PROGRAM, ROOT, group, require, run
 from walking import WALK, walk
 
 
 def build(target: str, dist: Path, *more: str) -> None:
     require("strip", "readelf")
     run("make", target, f"PROGRAM={PROGRAM}", f"DIST={dist}", f"PYTHON={sys.executable}", *more, MAKEFLAGS="")
-
-
-def oldest_dependencies(project: str) -> list[str]:
-    settings = tomllib.loads((ROOT / project / "pyproject.toml").read_text())
-    return [requirement.replace(">=", "==") for requirement in settings["project"]["dependencies"]]
 
 
 def skip_unless_works(*command: str) -> None:
@@ -29,8 +23,8 @@ def skip_unless_works(*command: str) -> None:
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    build("wheel", dist := tmp_path_factory.mktemp("dist"))
-    return next(dist.glob("*manylinux*.whl"))
+    build("wheel", dist := tmp_path_factory.mktemp("dist"), f"LIBRARY={LIBRARY}")
+    return next(each for each in dist.glob("*manylinux*.whl") if "client" not in each.name)
 
 
 @pytest.fixture(scope="module")
@@ -60,29 +54,42 @@ def test_wheel_has_program_and_client(wheel: Path, tmp_path: Path) -> None:
     walk(tmp_path / "bin/roundelay")
 
 
-def test_both_projects_allow_the_same_versions() -> None:
-    assert oldest_dependencies(".") == oldest_dependencies("python")
+def test_wheel_of_the_client_needs_nothing_else(wheel: Path, tmp_path: Path) -> None:
+    run(sys.executable, "-m", "venv", "--without-pip", tmp_path)
+    python = tmp_path / "bin/python"
+    (client,) = wheel.parent.glob("*-0client-*.whl")
+    run(sys.executable, "-m", "pip", "--python", python, "install", "--no-index", client)
+
+    assert not (tmp_path / "bin/roundelay").exists()
+    assert "pyo3" in next(tmp_path.glob("lib/*/*/*.dist-info/extra_metadata/LICENSES.txt")).read_text()
+    with group(1) as (agent,):
+        sample = ROOT / "docs/clients/backup.py"
+        assert "saved" in run(python, sample, "1", cwd=tmp_path, ROUNDELAY_AGENT=agent.address)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("pins", [[], oldest_dependencies(".")], ids=["newest", "oldest"])
-def test_wheel_brings_its_dependencies(pins: list[str], wheel: Path, tmp_path: Path) -> None:
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("project", ["", "#subdirectory=python"], ids=["program", "client"])
+def test_package_installs_from_git(project: str, tmp_path: Path) -> None:
     run(sys.executable, "-m", "venv", tmp_path)
-    run(tmp_path / "bin/pip", "install", wheel, *pins)
-    walk(tmp_path / "bin/roundelay")
-    with group(1) as (agent,):
-        sample = ROOT / "docs/clients/backup.py"
-        assert "saved" in run(
-            tmp_path / "bin/python", sample, "1", cwd=tmp_path, ROUNDELAY_AGENT=agent.address
-        )
+    run(tmp_path / "bin/pip", "install", f"git+{ROOT.as_uri()}{project}", cwd=tmp_path)
+
+    run(tmp_path / "bin/python", "-c", "from roundelay import lock", cwd=tmp_path)
+    assert (tmp_path / "bin/roundelay").exists() == (project == "")
 
 
 @pytest.mark.parametrize("project", [".", "python"])
 def test_wheel_builds_from_its_source_archive(project: str, tmp_path: Path) -> None:
     arguments = ["-m", "build", "--no-isolation", "--outdir", str(tmp_path), project]
-    program = tmp_path / "roundelay"
+    program, library = tmp_path / "roundelay", tmp_path / "library.so"
     run("strip", "-o", program, PROGRAM)
-    run(sys.executable, *arguments, WHEEL_PROGRAM=str(program))
+    run("strip", "-o", library, LIBRARY)
+    run(sys.executable, *arguments, WHEEL_PROGRAM=str(program), WHEEL_LIBRARY=str(library))
+
+    # Cargo can build the library from the archive.
+    run("tar", "-xzf", next(tmp_path.glob("*.tar.gz")), cwd=tmp_path)
+    (lock,) = tmp_path.glob("roundelay-*/**/Cargo.lock")
+    assert "pyo3" in run("cargo", "tree", "--locked", "--offline", "-p", "roundelay-python", cwd=lock.parent)
 
     target, wheel = tmp_path / "installed", next(tmp_path.glob("*.whl"))
     run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", target, wheel)

@@ -83,7 +83,8 @@ def test_packages_name_the_repository(sources: Path) -> None:
     metadata = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1", cwd=sources))
     assert {crate["repository"] for crate in metadata["packages"]} == {REPOSITORY}
 
-    run(sys.executable, "-m", "hatchling", "build", "--target=wheel", cwd=sources, WHEEL_PROGRAM="/bin/sh")
+    files = {"WHEEL_PROGRAM": "/bin/sh", "WHEEL_LIBRARY": "/bin/sh"}
+    run(sys.executable, "-m", "hatchling", "build", "--target=wheel", cwd=sources, **files)
     with zipfile.ZipFile(next(sources.glob("dist/*.whl"))) as wheel:
         description = wheel.read(next(name for name in wheel.namelist() if "METADATA" in name)).decode()
     assert f"Project-URL: Repository, {REPOSITORY}\n" in description

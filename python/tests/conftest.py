@@ -1,4 +1,3 @@
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -34,16 +33,6 @@ def fake(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeAgent]:
     with closing(FakeAgent()) as agent:
         monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
         yield agent
-
-
-@pytest.fixture
-def _endless_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Raises the client's own time limits to an hour, so that a call hangs if it waits for one of them."""
-    modules = [module for name, module in list(sys.modules.items()) if name.startswith("roundelay.")]
-    for limit in ("ANSWER_TIMEOUT", "RESTART_MAX", "SETTLE_TIMEOUT"):
-        for module in modules:
-            if limit in vars(module):
-                monkeypatch.setattr(module, limit, 3600)
 
 
 @pytest.fixture

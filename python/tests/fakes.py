@@ -6,10 +6,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
-from google.protobuf.message_factory import GetMessageClass
 
-from roundelay import _api, _lock
-from roundelay._io import protocol
+import roundelay
+from api import PROTOCOL, SERVICE, Proto, boot_ns, method
 
 
 class FakeAgent(grpc.GenericRpcHandler):
@@ -19,37 +18,35 @@ class FakeAgent(grpc.GenericRpcHandler):
         self.methods: dict[str, Callable[..., object]] = {"Status": self.status, "Values": lambda *_: {}}
         self.is_frozen = False
         #: Each answer begins with these headers.
-        self.headers = {"roundelay-protocol": str(protocol.PROTOCOL), "roundelay-version": protocol.VERSION}
+        self.headers = {"roundelay-protocol": PROTOCOL, "roundelay-version": roundelay.__version__}
 
-        self._server = grpc.server(ThreadPoolExecutor(16), [self])
+        self._server = grpc.server(ThreadPoolExecutor(512), [self])
         self.address = f"127.0.0.1:{self._server.add_insecure_port('127.0.0.1:0')}"
         self._server.start()
 
     def close(self) -> None:
         self._server.stop(None).wait()
 
-    def status(self, _request: _api.Proto, context: grpc.ServicerContext) -> dict[str, object]:
+    def status(self, _request: Proto, context: grpc.ServicerContext) -> dict[str, object]:
         while self.is_frozen and context.is_active():
             time.sleep(0.01)
 
         group = {"view": 1, "quorum": True, "features": {"send_ids": True}}
-        return group | {"node": "fake", "clock_ns": int(_lock.now() * 1e9)}
+        return group | {"node": "fake", "clock_ns": boot_ns()}
 
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler | None:
         name = details.method.rpartition("/")[2]
         if name not in self.methods:
             return None
 
-        def answer(request: _api.Proto, context: grpc.ServicerContext) -> object:
+        def answer(request: Proto, context: grpc.ServicerContext) -> object:
             context.send_initial_metadata(list(self.headers.items()))
             return self.methods[name](request, context)
 
-        method = _api._service.methods_by_name[name]
-        request = GetMessageClass(method.input_type)
-        response = GetMessageClass(method.output_type)
+        _, request, response = method(name)
         kind = (
             grpc.unary_stream_rpc_method_handler
-            if method.server_streaming
+            if SERVICE.methods_by_name[name].server_streaming
             else grpc.unary_unary_rpc_method_handler
         )
         return kind(answer, request.FromString, lambda fields: response(**fields).SerializeToString())
@@ -61,16 +58,21 @@ def doubting(reason: str) -> dict[str, object]:
     return {"readiness": {"group": doubt, "values": doubt}}
 
 
+def at(position: int) -> dict[str, object]:
+    """Returns the part of a status that says where the order ends."""
+    return {"position": position, "readiness": {"position": position}}
+
+
 #: The status of an agent that is in no group.
 OUTSIDE = {"view": 0} | doubting("OUTSIDE")
 
 
-def refuse(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+def refuse(_request: Proto, context: grpc.ServicerContext) -> None:
     context.set_trailing_metadata([("roundelay-outcome", "refused")])
     context.abort(grpc.StatusCode.UNAVAILABLE, "the agent is leaving")
 
 
-def disconnect(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+def disconnect(_request: Proto, context: grpc.ServicerContext) -> None:
     """Ends a call without an outcome, like a connection that breaks."""
     context.abort(grpc.StatusCode.UNAVAILABLE, "Socket closed")
 

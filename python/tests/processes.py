@@ -16,6 +16,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(os.environ.get("PROGRAM", ROOT / "target/debug/roundelay")).resolve()
+LIBRARY = ROOT / "python/src/roundelay/_native.abi3.so"
 
 #: Has a directory of samples for the commit of each release.
 SAMPLES = ROOT / "crates/cli/tests/released"

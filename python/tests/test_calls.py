@@ -14,7 +14,7 @@ import pytest
 import roundelay
 from fakes import FakeAgent, disconnect, refuse
 from processes import PROGRAM, Machine, reserved, run, wait_until
-from roundelay import _calls, aio
+from roundelay import aio
 
 
 def fence_of(name: str, timeout: float | None, agent: str | None = None) -> int:
@@ -54,7 +54,6 @@ def test_wait_for_a_lock_survives_a_restart(local: Machine, remote: str, topic: 
         assert all(waiter.result() > first.fence for waiter in waiters)
 
 
-@pytest.mark.usefixtures("_endless_limits")
 @pytest.mark.parametrize("timeout", [None, 0.3])
 def test_request_without_an_agent_is_not_sent(timeout: float | None, monkeypatch: pytest.MonkeyPatch) -> None:
     calls = [
@@ -101,14 +100,6 @@ def test_write_that_has_arrived_is_not_repeated(fake: FakeAgent) -> None:
     assert len(received) == 1
 
 
-@pytest.fixture
-def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_calls, "CHECK_INTERVAL", 0.05)
-    monkeypatch.setattr(_calls, "RESTART_MAX", 1)
-    monkeypatch.setattr(_calls, "MARGIN", 1)
-
-
-@pytest.mark.usefixtures("_impatient")
 def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
     def freezing(method: str) -> FakeAgent:
         def freeze(request: object, context: grpc.ServicerContext) -> None:
@@ -142,12 +133,11 @@ def test_calls_end_if_the_agent_freezes_during_them(stack: ExitStack) -> None:
             for method, call in calls.items()
             for timeout in (None, 0, 1)
         ]
-        assert all(isinstance(result.result(60), roundelay.OutcomeUnknown) for result in results)
+        assert all(isinstance(result.result(120), roundelay.OutcomeUnknown) for result in results)
 
 
-@pytest.mark.usefixtures("_impatient")
 def test_call_without_a_timeout_waits_for_an_agent_that_responds(fake: FakeAgent) -> None:
-    fake.methods["Send"] = lambda *_: time.sleep(1.3) or {"position": 7}
+    fake.methods["Send"] = lambda *_: time.sleep(6) or {"position": 7}
     assert roundelay.send("slow") == 7
 
 
@@ -174,14 +164,13 @@ def test_repetition_is_reported_after_a_restart(fake: FakeAgent) -> None:
     assert roundelay.send("pay", id="order").repeated
 
 
-@pytest.mark.usefixtures("_impatient")
 def test_try_does_not_wait_for_a_group_that_changes(fake: FakeAgent) -> None:
     def lock(_request: object, context: grpc.ServicerContext) -> Iterator[object]:
         yield {"waiting": {"within_ms": 12_000}}
         wait_until(lambda: not context.is_active())
 
     fake.methods["Lock"] = lock
-    with pytest.raises(roundelay.Unavailable, match="cannot tell yet"):
+    with pytest.raises(roundelay.Unavailable, match=r"whether the lock is free|no answer"):
         fence_of("a", 0)
 
 

@@ -1,28 +1,23 @@
-"""Locks use the connections, checks and threads of earlier ones."""
+"""Calls share their connections and their thread, and a forked child gets none of them."""
 
 import os
+import pickle
 import signal
 import subprocess
 import sys
-import threading
-import time
-from collections.abc import Iterator
 
 import grpc
 import pytest
 
 import roundelay
+from api import Proto
 from fakes import FakeAgent
-from processes import ROOT, wait_until
-from roundelay import _api, _calls, _lock, _lock_call
-from roundelay._io import runners, sockets
-from roundelay._io.steps import Steps
+from processes import ROOT, run_script, wait_until
 from roundelay._session import Session
 
 #: Dies with the lock, while a child that was forked under it, or during or after an earlier lock goes on.
 DIES_BESIDE_A_CHILD = """
 import os, signal, sys, roundelay
-roundelay._io.runners.IDLE_MAX = 600
 
 def fork():
     if os.fork() == 0:
@@ -42,35 +37,92 @@ with roundelay.lock(sys.argv[1]):
 """
 
 
-@pytest.fixture
-def opened(other: str, monkeypatch: pytest.MonkeyPatch) -> list[sockets.Socket]:
-    """The sockets that the test opens."""
-    opened = []
-    connect = sockets.connect
-    runners._processes.clear()
-    monkeypatch.setattr(sockets, "connect", lambda target: opened.append(connect(target)) or opened[-1])
-    return opened
+REQUESTS_AROUND_A_FORK = """
+import contextlib, os, roundelay
+
+def request():
+    with contextlib.suppress(roundelay.LockBusy), roundelay.lock("a"):
+        pass
+
+request()
+child = os.fork()
+request()
+if child:
+    os.wait()
+"""
+
+#: Prints the numbers of threads and connections: during a series of locks, when idle, and in a fork.
+RESOURCES = """
+import os, sys, time, warnings, roundelay
+warnings.simplefilter("error")
+
+def resources():
+    files = [os.path.realpath(f"/proc/self/fd/{name}") for name in os.listdir("/proc/self/fd")]
+    links = {file.rpartition("[")[2][:-1] for file in files}
+    connections = [line for line in open("/proc/net/tcp").read().splitlines() if line.split()[9] in links]
+    return len(os.listdir("/proc/self/task")), len(connections)
+
+for _ in range(20):
+    with roundelay.lock(sys.argv[1]), roundelay.lock(sys.argv[1] + "/inner"):
+        roundelay.publish(sys.argv[1], "text")
+        during = resources()
+print(*during)
+
+while resources() != (1, 0):
+    time.sleep(0.05)
+
+roundelay.publish(sys.argv[1], "text")
+if os.fork() == 0:
+    os._exit(0)
+print(resources()[1])
+"""
+
+SHORT_PROGRAM = """
+import os, sys, threading, roundelay
+
+def work():
+    while True:
+        with roundelay.subscribe(sys.argv[1], last=1) as messages:
+            next(messages)
+        roundelay.members()
+
+threading.Thread(target=work, daemon=True).start()
+roundelay.publish(sys.argv[1], "last words")
+"""
 
 
-def test_only_nested_locks_need_another_connection(
-    topic: str, opened: list[sockets.Socket], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(runners, "IDLE_MAX", 5)
-    monkeypatch.setattr(_calls, "ADVICE_AFTER", 600)
-
-    for _ in range(20):
-        with roundelay.lock(topic), roundelay.lock(f"{topic}/inner"):
-            pass
-    assert len(opened) == 2
+@pytest.mark.usefixtures("other")
+def test_calls_share_their_resources_and_give_them_back(topic: str) -> None:
+    assert run_script(RESOURCES, topic).splitlines() == ["3 2", "0"]
 
 
-def test_idle_connection_is_closed(topic: str, opened: list[sockets.Socket]) -> None:
-    def is_closed() -> bool:
-        return opened[0].fileno() < 0
+@pytest.mark.usefixtures("other")
+def test_program_may_exit_right_after_a_call(topic: str) -> None:
+    """`EXITS=1000` makes this thorough."""
+    for _ in range(int(os.environ.get("EXITS", 10))):
+        assert run_script(SHORT_PROGRAM, topic) == ""
 
-    with roundelay.lock(topic):
-        assert not is_closed()
-    wait_until(is_closed)
+
+def test_parent_and_child_name_their_requests_differently(fake: FakeAgent) -> None:
+    def refuse_lock(request: Proto, context: grpc.ServicerContext) -> None:
+        ids.append(request.request_id)
+        context.set_trailing_metadata([("roundelay-outcome", "refused")])
+        context.abort(grpc.StatusCode.DEADLINE_EXCEEDED, "busy")
+
+    ids = []
+    fake.methods["Lock"] = refuse_lock
+    run_script(REQUESTS_AROUND_A_FORK)
+    assert len(set(ids)) == 3
+
+
+@pytest.mark.usefixtures("other")
+def test_copy_of_a_lock_knows_its_deadline(topic: str) -> None:
+    with roundelay.lock(topic, ttl=6, grace=1) as lock:
+        copied = pickle.loads(pickle.dumps(lock))
+        assert (copied.fence, copied.held) == (lock.fence, True)
+
+        wait_until(lambda: not copied.held)
+        lock.check()
 
 
 @pytest.mark.usefixtures("other")
@@ -98,44 +150,6 @@ def test_child_keeps_no_lock_of_its_parent(other: str, topic: str, moment: str) 
             assert lock.held
 
 
-def test_check_of_the_agent_serves_plain_locks_for_a_moment(
-    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def grant(_request: object, context: grpc.ServicerContext) -> Iterator[object]:
-        yield {"granted": {"deadline_ns": 10**18}}
-        wait_until(lambda: not context.is_active())
-
-    def lock_at(moment: float, clock: float, **options: float) -> None:
-        monkeypatch.setattr(_lock, "now", lambda: moment)
-        fake.methods["Status"] = lambda *_: {"clock_ns": int(clock * 1e9)}
-        with roundelay.lock("a", **options):
-            pass
-
-    fake.methods |= {"Lock": grant, "Unlock": lambda *_: {}}
-    monkeypatch.setattr(runners, "IDLE_MAX", 5)
-    monkeypatch.setattr(_lock_call, "RELEASE_TIMEOUT", 600)
-
-    # The clock jumps to 101 as after a suspend, during which no timer has closed the connection.
-    for moment, options in [(101, {}), (100, {"ttl": 60}), (100, {"every": 60})]:
-        lock_at(100, clock=100)
-        lock_at(100.01, clock=7)
-        with pytest.raises(roundelay.Refused, match="another clock"):
-            lock_at(moment, clock=7, **options)
-
-
-def test_task_runs_even_if_its_thread_is_just_ending(monkeypatch: pytest.MonkeyPatch) -> None:
-    def pause() -> Steps[None]:
-        yield 0
-
-    monkeypatch.setattr(runners, "IDLE_MAX", 0)
-    worker = runners.Worker("test")
-
-    for number in range(300):
-        task = worker.submit(pause())
-        assert task.block(task.is_done, 60)
-        time.sleep(number / 1e6)
-
-
 def test_block_does_not_begin_with_a_lost_lock(
     other: str, topic: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,24 +163,3 @@ def test_block_does_not_begin_with_a_lost_lock(
     monkeypatch.setattr(Session, "poll", poll_late)
     with pytest.raises(roundelay.LockLost), roundelay.lock(topic, on_lost=print):
         pytest.fail("the block has begun")
-
-
-def test_resumed_lock_keeps_its_time_to_stop(fake: FakeAgent) -> None:
-    def grant(request: _api.Proto, context: grpc.ServicerContext) -> Iterator[object]:
-        yield {"held": {"hold": "id"}}
-        if request.resume:
-            # This grant has no lease, and leaves less than a fifth of the first one.
-            has_begun.wait()
-            yield {"granted": {"deadline_ns": int((_lock.now() + 600) * 1e9)}}
-            wait_until(lambda: not context.is_active())
-        else:
-            yield {"granted": {"deadline_ns": 10**18, "lease_ms": 3_600_000}}
-
-    def work() -> None:
-        has_begun.set()
-        time.sleep(60)
-
-    has_begun = threading.Event()
-    fake.methods["Lock"] = grant
-    with pytest.raises(roundelay.LockLost, match="renew it in time"), roundelay.lock("a"):
-        work()

@@ -9,7 +9,7 @@ import pytest
 
 import roundelay
 from processes import PROGRAM, ROOT, Agent, require, reserved, run, run_script, skip
-from roundelay import _api, _settings
+from roundelay._arguments import caller
 
 ONLY = "socket = 'run/agent'\nsocket-only = true"
 
@@ -19,10 +19,8 @@ def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The file of the machine, in `etc` below the working directory."""
     (tmp_path / "etc").mkdir()
     monkeypatch.chdir(tmp_path)
-    for name in ("ROUNDELAY_AGENT", "ROUNDELAY_CONFIG"):
-        monkeypatch.delenv(name, raising=False)
-
-    monkeypatch.setattr(_settings, "SYSTEM_FILE", str(tmp_path / "etc/roundelay.toml"))
+    monkeypatch.delenv("ROUNDELAY_AGENT", raising=False)
+    monkeypatch.setenv("ROUNDELAY_CONFIG", str(tmp_path / "etc/roundelay.toml"))
     return tmp_path / "etc/roundelay.toml"
 
 
@@ -39,7 +37,7 @@ def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (ONLY, {"SOCKET": "other"}, "./other"),
         (ONLY, {"CONFIG": os.devnull}, "127.0.0.1:7464"),
         (f"agent = 'unix:other'\n{ONLY}", {}, "./etc/other"),
-        (f"agent = 'localhost'\n{ONLY}", {}, "localhost:7464"),
+        (f"agent = 'localhost'\n{ONLY}", {}, "localhost"),
         ("broken", {"AGENT": "localhost:1"}, "localhost:1"),
     ],
 )
@@ -51,7 +49,7 @@ def test_settings_name_the_agent(
     for name, value in variables.items():
         monkeypatch.setenv(f"ROUNDELAY_{name}", value)
 
-    assert _api.address_of(None) == expected.replace("./", f"{Path.cwd()}/")
+    assert caller(None, None).address == expected.replace("./", f"{Path.cwd()}/")
 
 
 def test_unreadable_settings_are_reported(settings: Path) -> None:
@@ -62,12 +60,12 @@ def test_unreadable_settings_are_reported(settings: Path) -> None:
     ]:
         settings.write_text(text)
         with pytest.raises(roundelay.Refused, match=reason):
-            _api.address_of(None)
+            caller(None, None)
 
     settings.unlink()
     settings.symlink_to("missing")
     with pytest.raises(roundelay.Refused, match="No such file"):
-        _api.address_of(None)
+        caller(None, None)
 
 
 @pytest.mark.usefixtures("settings")
@@ -142,7 +140,12 @@ import os, stat, subprocess, sys, roundelay
 
 def sockets():
     paths = (f"/proc/self/fd/{name}" for name in os.listdir("/proc/self/fd") if int(name) > 2)
-    return sum(os.path.exists(path) and stat.S_ISSOCK(os.stat(path).st_mode) for path in paths)
+    found = {os.stat(path) for path in paths if os.path.exists(path)}
+    return len({it.st_ino for it in found if stat.S_ISSOCK(it.st_mode)} - own_pair)
+
+# Tokio has a pair of sockets that lead only to each other.
+files = [f"/proc/self/fd/{number}" for number in range(3, 20)]
+own_pair = {os.stat(file).st_ino for file in files if os.path.exists(file)}
 
 with roundelay.lock("inherited"):
     assert sockets() > 0

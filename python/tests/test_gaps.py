@@ -2,7 +2,8 @@
 
 import asyncio
 import shutil
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -11,28 +12,21 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import OUTSIDE, FakeAgent, disconnect, stay_open
+from api import Proto
+from fakes import OUTSIDE, FakeAgent, at, disconnect, stay_open
 from processes import wait_until
-from roundelay import _api, _calls, aio
-from roundelay._streams import history, link, order, watch
-from roundelay._streams.cursor import FORMAT, _Encoded
+from roundelay import aio
 
 Events = Iterator[dict[str, object]]
+Messages = roundelay.Stream[roundelay.Message]
 
 INSTANCE = (7).to_bytes(16)
 
 
-@pytest.fixture(autouse=True)
-def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (_calls, link, order):
-        monkeypatch.setattr(module, "RETRY", 0.01)
-    monkeypatch.setattr(watch, "INTERVAL", 0.01)
-    monkeypatch.setattr(watch, "TOLERANCE", 0.01)
-    monkeypatch.setattr(history, "LAG_MAX", 0.05)
-
-
 def cursor_before(sequence: int) -> bytes:
-    return FORMAT + _Encoded(streams=[{"instance": INSTANCE, "bounds": [0, sequence]}]).SerializeToString()
+    """Returns a cursor that has passed one range of numbers. `cursor.rs` has the format."""
+    stream = b"\x0a\x10" + INSTANCE + b"\x12\x02\x00" + bytes([sequence])
+    return b"\x01\x0a" + bytes([len(stream)]) + stream
 
 
 def event_with(sequence: int) -> dict[str, object]:
@@ -45,8 +39,8 @@ def stored(fake: FakeAgent) -> list[int]:
     """The sequence numbers that the agent stores. It has lost 1 to 3, and a new reader begins at 1."""
     stored: list[int] = []
 
-    def listen(request: _api.Proto, context: grpc.ServicerContext) -> Events:
-        start = _Encoded.FromString(request.cursor[1:]).streams[0].bounds[1] if request.cursor else 1
+    def listen(request: Proto, context: grpc.ServicerContext) -> Events:
+        start = request.cursor[-1] if request.cursor else 1
         yield {"cursor": cursor_before(start)}
         if start < 4:
             yield {"cursor": cursor_before(4), "gaps": [{"origin": "web1", "count": 4 - start}]}
@@ -93,7 +87,7 @@ def test_gap_stays_pending_until_its_message_is_finished(
 def test_once_passes_its_first_end_until_the_agent_has_forgotten_it(fake: FakeAgent) -> None:
     ends = []
 
-    def listen(request: _api.Proto, context: grpc.ServicerContext) -> Events:
+    def listen(request: Proto, context: grpc.ServicerContext) -> Events:
         ends.append(request.end)
         if len(ends) > 2:
             context.set_trailing_metadata([("roundelay-outcome", "refused")])
@@ -111,14 +105,16 @@ def test_once_passes_its_first_end_until_the_agent_has_forgotten_it(fake: FakeAg
     assert ends == [b"", b"first", b"first"]
 
 
-def serve_order(fake: FakeAgent, after_restart: dict[str, int]) -> None:
-    """The agent has three messages, and restarts after it has sent one."""
-    status = {"group": 1, "position": 3}
+def serve_order(fake: FakeAgent, after_restart: dict[str, object]) -> Callable[[Messages], None]:
+    """The agent has three messages. The returned function reads the first one, and lets it restart."""
+    may_restart = threading.Event()
+    status = {"group": 1} | at(3)
     calls = count()
 
-    def deliveries(request: _api.Proto, context: grpc.ServicerContext) -> Events:
+    def deliveries(request: Proto, context: grpc.ServicerContext) -> Events:
         if next(calls) == 0:
             yield {"message": {"position": 1}}
+            may_restart.wait(60)
             status.update(after_restart)
             disconnect(request, context)
 
@@ -126,68 +122,67 @@ def serve_order(fake: FakeAgent, after_restart: dict[str, int]) -> None:
             yield {"message": {"position": position}}
         stay_open(context)
 
+    def read_first(messages: Messages) -> None:
+        assert next(messages).position == 1
+        may_restart.set()
+
     fake.methods["Status"] = lambda *call: fake.status(*call) | status
     fake.methods["Deliveries"] = deliveries
+    return read_first
 
 
 @pytest.mark.parametrize(
     ("after_restart", "expected"),
     [
-        ({"position": 5}, [(1, False), (2, False), (3, False)]),
-        ({"group": 2, "position": 1}, [(1, False), (1, True)]),
+        (at(5), [(2, False), (3, False)]),
+        ({"group": 2} | at(1), [(1, True)]),
     ],
     ids=["longer", "replaced"],
 )
 def test_ordered_once_ends_at_its_first_end_or_after_a_reset(
     fake: FakeAgent, after_restart: dict[str, int], expected: list[tuple[int, bool]]
 ) -> None:
-    serve_order(fake, after_restart)
+    read_first = serve_order(fake, after_restart)
     with roundelay.deliveries(once=True) as messages:
+        read_first(messages)
         assert [(message.position, message.reset) for message in messages] == expected
 
 
-@pytest.mark.parametrize(
-    "after_restart", [{"position": 2}, {"group": 2, "position": 0}], ids=["restored", "replaced"]
-)
+@pytest.mark.parametrize("after_restart", [at(2), {"group": 2} | at(0)], ids=["restored", "replaced"])
 def test_ordered_once_fails_if_its_end_is_gone(fake: FakeAgent, after_restart: dict[str, int]) -> None:
-    serve_order(fake, after_restart)
+    read_first = serve_order(fake, after_restart)
     with roundelay.deliveries(once=True) as messages:
-        assert next(messages).position == 1
+        read_first(messages)
         with pytest.raises(roundelay.Unavailable, match="incomplete"):
-            messages.get(timeout=10)
+            list(messages)
 
 
-def test_ordered_once_fails_if_its_agent_stays_outside_its_group(
-    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(order, "RESTART_MAX", 0.3)
-    serve_order(fake, OUTSIDE | {"position": 0})
+def test_ordered_once_fails_if_its_agent_stays_outside_its_group(fake: FakeAgent) -> None:
+    read_first = serve_order(fake, OUTSIDE | {"position": 0})
     with roundelay.deliveries(once=True) as messages:
-        assert next(messages).position == 1
+        read_first(messages)
         with pytest.raises(roundelay.Unavailable, match="group"):
-            messages.get(timeout=10)
+            messages.get(timeout=60)
 
 
-def test_ordered_once_waits_for_the_group_within_a_longer_timeout(
-    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(order, "RESTART_MAX", 0)
-    serve_order(fake, OUTSIDE)
+def test_ordered_once_waits_for_the_group_within_a_longer_timeout(fake: FakeAgent) -> None:
+    read_first = serve_order(fake, OUTSIDE)
     status = fake.methods["Status"]
     questions = count()
     # The restarted agent finds its group after some questions.
-    joined = {"view": 1, "readiness": {}}
+    joined = {"view": 1} | at(3)
     fake.methods["Status"] = lambda *call: status(*call) | (joined if next(questions) > 8 else {})
 
     with roundelay.deliveries(once=True, timeout=60) as messages:
-        assert [message.position for message in messages] == [1, 2, 3]
+        read_first(messages)
+        assert [message.position for message in messages] == [2, 3]
 
 
 def test_missed_positions_stay_pending_until_they_are_finished(fake: FakeAgent) -> None:
-    def deliveries(request: _api.Proto, _context: grpc.ServicerContext) -> Events:
+    def deliveries(request: Proto, _context: grpc.ServicerContext) -> Events:
         yield {"missed": {"from": getattr(request, "from"), "to": 3}}
 
-    fake.methods["Status"] = lambda *call: fake.status(*call) | {"group": 1, "position": 3}
+    fake.methods["Status"] = lambda *call: fake.status(*call) | {"group": 1} | at(3)
     fake.methods["Deliveries"] = deliveries
 
     roundelay.deliveries(name="app", once=True).close()
@@ -204,11 +199,11 @@ def test_messages_that_overtake_the_status_cause_no_warning(
 ) -> None:
     checks = []
 
-    def status(request: _api.Proto, context: grpc.ServicerContext) -> dict[str, object]:
+    def status(request: Proto, context: grpc.ServicerContext) -> dict[str, object]:
         checks.append(request)
         return fake.status(request, context) | {"group": 1, "position": 1}
 
-    def deliveries(_request: _api.Proto, context: grpc.ServicerContext) -> Events:
+    def deliveries(_request: Proto, context: grpc.ServicerContext) -> Events:
         yield from ({"message": {"position": position}} for position in (1, 2, 3))
         stay_open(context)
 
@@ -216,7 +211,7 @@ def test_messages_that_overtake_the_status_cause_no_warning(
     with roundelay.deliveries(1) as messages:
         assert [next(messages).position for _ in range(3)] == [1, 2, 3]
         checks.clear()
-        wait_until(lambda: len(checks) > 5)
+        wait_until(lambda: len(checks) > 2)
     assert caplog.text == ""
 
 

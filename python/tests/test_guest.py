@@ -26,7 +26,7 @@ import os, signal, sys, threading, time, roundelay
 topic = sys.argv[1]
 
 def is_in_client(frame):
-    return any(f"/{name}/" in frame.f_code.co_filename for name in ("src/roundelay", "h2", "hpack"))
+    return "/src/roundelay/" in frame.f_code.co_filename
 
 def use(name):
     name = f"{topic}/{name}"
@@ -126,17 +126,17 @@ print("goes on")
 
 READS_IN_A_HANDLER = """
 def handler(frame, event, _):
-    if event == "call" and frame.f_code.co_name == "_move_bookmark":
-        try:
-            rumors.get(timeout=1)
-        except RuntimeError as error:
-            print(error)
-        rumors.__exit__(None, None, None)
+    if event == "call" and frame.f_code.co_name == "to_rumor":
+        sys.setprofile(None)
+        print(rumors.get(timeout=60).text)
+        if sys.argv[2] == "closes":
+            rumors.__exit__(None, None, None)
 
-with roundelay.subscribe(topic, name="app") as rumors:
+for text in "ab":
+    roundelay.publish(topic, text)
+with roundelay.subscribe(topic, name="app", once=True) as rumors:
     sys.setprofile(handler)
-    print(list(rumors))
-    sys.setprofile(None)
+    print(*(rumor.text for rumor in rumors))
 """
 
 FORKS_WHILE_BUSY = """
@@ -272,10 +272,11 @@ def test_exit_in_a_handler_survives_the_start_of_a_thread(topic: str) -> None:
     assert run_script(USE + EXITS_AS_A_THREAD_STARTS, topic) == ""
 
 
-def test_handler_may_close_but_not_read_the_interrupted_stream(topic: str) -> None:
-    refusal, rest = run_script(USE + READS_IN_A_HANDLER, topic).splitlines()
-    assert "signal handler cannot read" in refusal
-    assert rest == "[]"
+@pytest.mark.parametrize(
+    ("then", "expected"), [("returns", "a\nb\n"), ("closes", "a\n\n")], ids=["returns", "closes"]
+)
+def test_handler_may_read_and_close_the_interrupted_stream(topic: str, then: str, expected: str) -> None:
+    assert run_script(USE + READS_IN_A_HANDLER, topic, then) == expected
 
 
 def test_parent_and_child_go_on_after_a_fork(topic: str) -> None:

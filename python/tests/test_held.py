@@ -9,15 +9,17 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from itertools import count
 
 import grpc
 import pytest
 
 import roundelay
+from api import Proto, boot_ns
 from fakes import FakeAgent, disconnect
 from processes import PROGRAM, Machine, Process, run_script, wait_until
-from roundelay import _api, _lock, aio
+from roundelay import aio
 
 HOUR = 3600 * 10**9
 AGENT = 0xA1
@@ -44,9 +46,9 @@ class Store:
 
     def __init__(self, fake: FakeAgent) -> None:
         self.events: dict[str, queue.Queue[Fields | None]] = {}
-        self.requests: list[_api.Proto] = []
+        self.requests: list[Proto] = []
         #: Each of the next calls for values runs one of these first.
-        self.faults: deque[Callable[[_api.Proto, grpc.ServicerContext], object]] = deque()
+        self.faults: deque[Callable[[Proto, grpc.ServicerContext], object]] = deque()
         self._fences = count(1)
 
         fake.methods |= {"Lock": self._grant, "Unlock": lambda *_: {}}
@@ -68,25 +70,25 @@ class Store:
             self.lose(lock)
             yield
 
-    def _grant(self, request: _api.Proto, context: grpc.ServicerContext) -> Iterator[Fields]:
+    def _grant(self, request: Proto, context: grpc.ServicerContext) -> Iterator[Fields]:
         events = self.events[request.lock] = queue.Queue()
         context.add_callback(lambda: events.put(None))
 
-        deadline_ns = int(_lock.now() * 1e9) + HOUR
+        deadline_ns = boot_ns() + HOUR
         yield {"granted": {"agent": AGENT, "fence": next(self._fences), "deadline_ns": deadline_ns}}
         yield from iter(events.get, None)
 
-    def _write(self, request: _api.Proto, context: grpc.ServicerContext) -> Fields:
+    def _write(self, request: Proto, context: grpc.ServicerContext) -> Fields:
         self.requests.append(request)
         return self._answer(request, context)
 
-    def _answer(self, request: _api.Proto, context: grpc.ServicerContext) -> Fields:
+    def _answer(self, request: Proto, context: grpc.ServicerContext) -> Fields:
         if self.faults:
             self.faults.popleft()(request, context)
         return {}
 
 
-def end(_request: _api.Proto, context: grpc.ServicerContext, outcome: str = "refused") -> None:
+def end(_request: Proto, context: grpc.ServicerContext, outcome: str = "refused") -> None:
     context.set_trailing_metadata([("roundelay-outcome", outcome)])
     context.abort(grpc.StatusCode.ABORTED, "the lock has ended")
 
@@ -194,7 +196,7 @@ def test_change_names_the_inherited_grants(store: Store, monkeypatch: pytest.Mon
 def test_damaged_grants_prevent_a_change(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ROUNDELAY_LOCK", "a")
     monkeypatch.setenv("ROUNDELAY_GRANTS", f"{AGENT:016x} 8 a\nnonsense")
-    with pytest.raises(ValueError, match="ROUNDELAY_GRANTS is damaged"):
+    with pytest.raises(roundelay.Refused, match="ROUNDELAY_GRANTS is damaged"):
         write()
 
     assert store.named() == []
@@ -212,7 +214,7 @@ def test_change_that_may_have_been_made_stays_unknown(
     store: Store, faults: list[Callable[..., None]]
 ) -> None:
     store.faults += faults
-    before_ns = _lock.now() * 1e9
+    before_ns = boot_ns()
     with roundelay.lock("a"), pytest.raises(roundelay.OutcomeUnknown):
         write()
 
@@ -294,3 +296,36 @@ def test_program_cannot_write_with_the_grant_of_a_broken_command(
     with pytest.raises(roundelay.LockLost):
         roundelay.set(topic, "late")
     assert roundelay.get(topic).text == "in time"
+
+
+@pytest.mark.usefixtures("local")
+def test_change_in_the_queue_does_not_overwrite_the_next_holder(topic: str) -> None:
+    async def main() -> None:
+        async with aio.lock(topic):
+            changes = [asyncio.create_task(aio.set(topic, "first")) for _ in range(1500)]
+            await asyncio.sleep(0)
+        async with aio.lock(topic):
+            roundelay.set(topic, "second")
+        await asyncio.gather(*changes, return_exceptions=True)
+
+    asyncio.run(main())
+    assert roundelay.get(topic).text == "second"
+
+
+@pytest.mark.usefixtures("local")
+def test_callback_for_a_loss_runs_in_the_context_of_its_block(topic: str) -> None:
+    caller = ContextVar("caller")
+
+    async def main() -> str:
+        caller.set("first call")
+        await aio.members()
+
+        caller.set("holder")
+        seen = asyncio.Future()
+        with suppress(roundelay.LockLost):
+            async with aio.lock(topic, on_lost=lambda _: seen.set_result(caller.get(None))):
+                await aio.break_lock(topic)
+                await seen
+        return seen.result()
+
+    assert asyncio.run(main()) == "holder"

@@ -10,10 +10,11 @@ from contextlib import ExitStack, suppress
 import grpc
 import pytest
 
+import api
 import roundelay
+from api import Proto
 from processes import PROGRAM, Agent, group, run, wait_until
-from roundelay import _api, _calls, aio
-from roundelay._io import runners
+from roundelay import aio
 
 #: Seconds. No such hold expires during a test.
 LONG = 3600
@@ -28,12 +29,12 @@ def trio(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Agent]]:
         yield agents
 
 
-def ask(agent: Agent, method: str, **fields: object) -> _api.Proto:
-    return runners.run(_calls.ask(agent.address, method, fields, None))
+def ask(agent: Agent, method: str, **fields: object) -> Proto:
+    return api.ask(agent.address, method, **fields)
 
 
-def request_lock(channel: grpc.Channel, fields: dict[str, object]) -> Iterator[_api.Proto]:
-    path, request, event = _api._method("Lock")
+def request_lock(channel: grpc.Channel, fields: dict[str, object]) -> Iterator[Proto]:
+    path, request, event = api.method("Lock")
     stub = channel.unary_stream(path, request.SerializeToString, event.FromString)
     return stub(request(**fields), wait_for_ready=True)
 
@@ -43,23 +44,20 @@ def fences(agent: Agent, name: str) -> list[int]:
     return [holder.fence for holder in ask(agent, "Holders", lock=name).holders]
 
 
-def await_event(call: Iterator[_api.Proto], kind: str) -> _api.Proto:
+def await_event(call: Iterator[Proto], kind: str) -> Proto:
     return next(getattr(event, kind) for event in call if event.HasField(kind))
 
 
 @SIGNALS
 def test_lock_survives_a_restart_of_its_agent(trio: list[Agent], stop: signal.Signals) -> None:
     other, _, agent = trio
-    plain_request = roundelay.lock("plain")
     with ExitStack() as stack:
-        with plain_request as plain, roundelay.lock("long", ttl=LONG) as long:
+        with roundelay.lock("plain") as plain, roundelay.lock("long", ttl=LONG) as long:
             # Without a ttl, a lock becomes a hold a moment after its grant.
-            wait_until(lambda: plain_request._session._call._hold)
-            ticket = plain._ticket
+            wait_until(lambda: ask(other, "Status").holds.count == 2)
 
             agent.send_signal(stop)
             stack.enter_context(agent.successor())
-            wait_until(lambda: plain._ticket not in (ticket, None))
             assert (fences(other, "plain"), fences(other, "long")) == ([plain.fence], [long.fence])
 
         wait_until(lambda: ask(other, "Status").holds.count == 0)
@@ -93,7 +91,7 @@ def test_work_stops_if_the_agent_does_not_return() -> None:
 
     with group(3, lease=3) as (other, _, agent), ThreadPoolExecutor() as pool:
         with (  # noqa: PT012
-            pytest.raises(roundelay.LockLost, match="backup: the agent did not return in time"),
+            pytest.raises(roundelay.LockLost, match=r"backup: .* in time"),
             roundelay.lock("backup", ttl=4, agent=agent.address),
         ):
             taken = pool.submit(take_over)

@@ -93,6 +93,17 @@ def test_run_by_hand_is_told_the_time_that_was_due(topic: str) -> None:
 
 
 @pytest.mark.usefixtures("local")
+def test_run_by_hand_is_told_a_time_that_has_come_during_its_wait(topic: str) -> None:
+    with roundelay.lock(topic, every=1):
+        pass
+    roundelay.acquire(topic, ttl=3)
+
+    with roundelay.lock(topic, now=True) as by_hand:
+        assert by_hand.scheduled
+        assert by_hand.attempt == 1
+
+
+@pytest.mark.usefixtures("local")
 def test_success_by_hand_stands_for_the_run_that_was_due(topic: str) -> None:
     with roundelay.lock(topic, now=True) as by_hand:
         pass

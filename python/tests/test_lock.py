@@ -13,9 +13,10 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import roundelay
+from api import Proto, boot_ns
 from fakes import FakeAgent
 from processes import PROGRAM, Agent, Machine, Process, group
-from roundelay import _api, _lock, _session, aio
+from roundelay import aio
 
 
 @pytest.fixture
@@ -68,8 +69,9 @@ def test_bad_requests_are_explained() -> None:
 
 @pytest.mark.usefixtures("other")
 def test_grace_moves_the_loss_forward() -> None:
-    with roundelay.lock("slow", grace=30) as lock:
-        assert lock._grace == 30
+    with roundelay.lock("slow", ttl=100, grace=30) as lock:
+        stop_at_ns, _ = lock._status.__getnewargs__()
+        assert stop_at_ns < boot_ns() + 70 * 10**9
     with pytest.raises(roundelay.Refused, match="grace"), roundelay.lock("slow", grace=30, ttl=10):
         pass
 
@@ -90,19 +92,18 @@ def test_agent_that_stops_waits_for_a_block_that_has_begun_to_stop(
         assert roundelay.get(topic, agent=remote).text == "saved"
 
 
-def test_signal_handler_may_begin_the_stop(fake: FakeAgent, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_signal_handler_may_begin_the_stop(fake: FakeAgent) -> None:
     def grant(*_: object) -> Iterator[object]:
-        yield {"granted": {"ticket": 7, "deadline_ns": int((_lock.now() + 3600) * 1e9)}}
+        yield {"granted": {"ticket": 7, "deadline_ns": boot_ns() + 3600 * 10**9}}
         is_released.wait(60)
 
-    def report(request: _api.Proto, _context: object) -> object:
+    def report(request: Proto, _context: object) -> object:
         reports.put(request.ticket)
         raise NotImplementedError
 
     reports = queue.Queue()
     is_released = threading.Event()
     fake.methods |= {"Lock": grant, "ReportStopping": report, "Unlock": lambda *_: is_released.set() or {}}
-    monkeypatch.setattr(_session, "CHECK_INTERVAL", 3600)
 
     with ExitStack() as stack:
         previous = signal.signal(signal.SIGUSR1, lambda *_: lock.begin_stop())

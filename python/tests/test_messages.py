@@ -11,7 +11,6 @@ import yaml
 import roundelay
 from processes import Agent, group, reserved
 from roundelay import aio
-from roundelay._streams import link
 
 
 def test_subscriber_gets_its_topic(other: str) -> None:
@@ -60,16 +59,12 @@ def test_bad_messages_are_refused() -> None:
         roundelay.send(None)
 
 
-def test_calls_work_while_the_agent_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(link, "RESTART_MAX", 0.3)
+def test_calls_work_while_the_agent_runs() -> None:
     with reserved(1) as (address,):
-        with pytest.raises(roundelay.NoAgent, match=f"{address}; start one"):
+        with pytest.raises(roundelay.NoAgent, match=f"{address} .*; start the agent"):
             roundelay.publish("news", "early", agent=address)
         with Agent("web1", address):
             assert roundelay.publish("news", "in time", agent=address) == 1
-            rumors = roundelay.subscribe("other news", agent=address)
-        with pytest.raises(roundelay.NoAgent):
-            next(rumors)
 
 
 def test_async_streams_survive_a_timeout(other: str) -> None:

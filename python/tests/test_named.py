@@ -7,6 +7,7 @@ import json
 import shutil
 import signal
 import sys
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -17,9 +18,7 @@ import pytest
 
 import roundelay
 from processes import PROGRAM, ROOT, Machine, Process, run, wait_until
-from roundelay import aio
-from roundelay._streams import inbox
-from roundelay._streams.cursor import Cursor
+from roundelay import _feed, aio
 
 
 @pytest.mark.parametrize("kind", ["subscribe", "deliveries"])
@@ -120,7 +119,7 @@ def test_task_that_ends_with_its_message_is_reported(
         async with aio.subscribe(topic, name="app") as rumors:
             for _ in range(count):
                 await asyncio.create_task(take(rumors))
-            assert len(rumors._feed.inbox._unfinished) == 1
+            assert len(rumors._feed._unfinished) == 1
 
     asyncio.run(main())
     assert caplog.text.count("the subscription app cannot save its progress") == 1
@@ -140,7 +139,7 @@ def test_thread_that_ends_with_its_message_is_reported(
 def test_reader_that_falls_far_behind_is_reported(
     subscribe: Subscribe, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(inbox, "LEAD_MAX", 2)
+    monkeypatch.setattr(_feed, "LEAD_MAX", 2)
     with ThreadPoolExecutor(1) as pool, subscribe() as rumors:
         pool.submit(next, rumors).result()
         next(rumors)
@@ -270,7 +269,7 @@ def test_removal_reaches_a_subscriber_that_has_begun_the_value(topic: str, state
         assert [(rumor.topic, rumor.removed) for rumor in rumors] == [(f"{topic}/begun", True)]
 
     position = json.loads((state_dir / "subscriptions/web1/app.json").read_text())["position"]
-    assert Cursor(base64.b64decode(position["cursor"])).take_versions() == {}
+    assert topic.encode() not in base64.b64decode(position["cursor"])
 
 
 @pytest.mark.parametrize("is_command_first", [False, True])
@@ -316,3 +315,41 @@ def test_unclear_progress_is_refused(subscribe: Subscribe, state_dir: Path) -> N
 
     (own / "app.moved").rename(own / "app.json")
     assert first_text(subscribe) == "one"
+
+
+def test_reader_that_ends_while_another_one_checks_it_hides_no_later_loss(
+    subscribe: Subscribe, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rumors = subscribe()
+    first, second = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
+    assert first.submit(next, rumors).result().text == "one"
+
+    list_threads = threading.enumerate
+
+    def go_on_and_end() -> list[threading.Thread]:
+        monkeypatch.setattr(threading, "enumerate", list_threads)
+        assert first.submit(next, rumors).result().text == "two"
+        first.shutdown()
+        return list_threads()
+
+    monkeypatch.setattr(threading, "enumerate", go_on_and_end)
+    with second, rumors:
+        assert second.submit(next, rumors).result().text == "three"
+        second.shutdown()
+
+    assert first_text(subscribe) == "two"
+
+
+@pytest.mark.usefixtures("local")
+def test_shared_stream_saves_before_each_reader_learns_of_its_end(topic: str, state_dir: Path) -> None:
+    def saved() -> list[bytes]:
+        return [file.read_bytes() for file in sorted(state_dir.rglob("*")) if file.is_file()]
+
+    roundelay.publish(topic, "last")
+    with roundelay.subscribe(topic, name="app", once=True) as rumors, ThreadPoolExecutor(1) as pool:
+        next(rumors)
+        assert pool.submit(list, rumors).result() == []
+
+        before = saved()
+        assert list(rumors) == []
+        assert saved() != before

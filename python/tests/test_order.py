@@ -8,17 +8,8 @@ from pathlib import Path
 import pytest
 
 import roundelay
-from fakes import OUTSIDE, FakeAgent
+from fakes import OUTSIDE, FakeAgent, at
 from processes import Machine, wait_until
-from roundelay._streams import history, order, watch
-
-
-@pytest.fixture(autouse=True)
-def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watch, "INTERVAL", 0.05)
-    monkeypatch.setattr(watch, "TOLERANCE", 0.1)
-    monkeypatch.setattr(history, "LAG_MAX", 0.3)
-    monkeypatch.setattr(order, "SETTLE_TIMEOUT", 0.3)
 
 
 def read_once(agent: str) -> list[tuple[str, bool]]:
@@ -27,8 +18,8 @@ def read_once(agent: str) -> list[tuple[str, bool]]:
 
 
 def test_reader_is_warned_once_per_outage(stack: ExitStack, caplog: pytest.LogCaptureFixture) -> None:
-    def warnings(machine: Machine) -> int:
-        return caplog.text.count(f"may be late or missing: the agent at {machine.address} ")
+    def warnings() -> int:
+        return caplog.text.count("cannot reach a majority")
 
     first = Machine(stack, "web1").start()
     second = Machine(stack, "web2", "--join", first.address).start()
@@ -38,11 +29,11 @@ def test_reader_is_warned_once_per_outage(stack: ExitStack, caplog: pytest.LogCa
     # Of two members, only the first one can continue alone.
     caplog.clear()
     first.kill()
-    wait_until(lambda: warnings(second) and warnings(observer))
+    wait_until(lambda: warnings() == len(streams))
     with pytest.raises(roundelay.Unavailable, match="majority"):
         roundelay.jobs(agent=second.address)
     assert "web1" in [member.name for member in roundelay.members(agent=second.address)]
-    assert warnings(second) == 1
+    assert warnings() == len(streams)
 
     first.start()
     roundelay.send("back", agent=second.address)
@@ -89,9 +80,6 @@ def test_readers_start_again_in_a_new_group(
         member.start()
         for text in ("one", "two"):
             roundelay.send(text, agent=member.address)
-        if role == "observer":
-            with pytest.raises(roundelay.Refused, match="a new group"):
-                next(messages)
         assert [(message.text, message.reset) for message in (next(messages), next(messages))] == [
             ("one", True),
             ("two", False),
@@ -133,13 +121,10 @@ def test_saved_position_beyond_the_end_starts_again(
     restore(backed_up, tmp_path / "backup")
     roundelay.send("new", agent=agent)
     assert read_once(agent) == [("saved", True), ("new", False)]
-    assert "restore from a backup" in caplog.text
+    assert "restored from a backup" in caplog.text
 
 
-def test_readers_notice_a_restore_that_has_passed_their_position(
-    backed_up: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(history, "LAG_MAX", 600)
+def test_readers_notice_a_restore_that_has_passed_their_position(backed_up: Machine, tmp_path: Path) -> None:
     assert len(read_once(backed_up.address)) == 3
 
     with roundelay.deliveries(3, agent=backed_up.address) as messages:
@@ -183,9 +168,8 @@ def test_reader_at_an_observer_learns_of_a_restore(
 
         restore(backed_up, tmp_path / "backup")
         roundelay.send("new", agent=backed_up.address)
-        with pytest.raises(roundelay.Refused, match="backup"):
-            next(messages)
-        assert [next(messages).text for _ in range(2)] == ["saved", "new"]
+        read = [next(messages) for _ in range(2)]
+        assert [(it.text, it.reset) for it in read] == [("saved", True), ("new", False)]
 
 
 @pytest.mark.usefixtures("other")
@@ -201,16 +185,13 @@ def test_future_start_is_no_restore(caplog: pytest.LogCaptureFixture) -> None:
         assert next(messages).text == "three"
 
 
-def test_once_does_not_wait_forever_for_an_agent_that_is_behind(
-    fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    status = {"group": 1, "position": 1}
+def test_once_does_not_wait_forever_for_an_agent_that_is_behind(fake: FakeAgent) -> None:
+    status = {"group": 1} | at(1)
     fake.methods["Status"] = lambda *call: fake.status(*call) | status
     fake.methods["Deliveries"] = lambda *_: iter([{"message": {"position": 1}}])
     assert len(read_once(fake.address)) == 1
 
-    status |= {"position": 0, "changing": True}
-    monkeypatch.setattr(order, "RESTART_MAX", 0.3)
+    status |= at(0) | {"changing": True}
     with pytest.raises(roundelay.Unavailable, match="restored from a backup"):
         read_once(fake.address)
 
@@ -220,7 +201,7 @@ def test_subscriber_waits_for_the_comparison_of_its_values(
 ) -> None:
     fake.methods["Listen"] = lambda *_: iter([{"cursor": b"\x01", "is_last": True, "kept_values": 2}])
     with roundelay.subscribe(name="app", once=True):
-        assert "keeps 2 values" in caplog.text
+        assert "keeps values" in caplog.text
 
     states = iter([OUTSIDE] * 4)
     fake.methods["Status"] = lambda *call: fake.status(*call) | next(states, {})

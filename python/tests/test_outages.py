@@ -10,7 +10,6 @@ import pytest
 
 import roundelay
 from processes import Machine, wait_until
-from roundelay._streams import link
 
 
 def take_lock(timeout: float | None) -> bool:
@@ -149,5 +148,4 @@ def test_table_holds(
     walk.frozen()
     walk.without_majority()
 
-    monkeypatch.setattr(link, "RESTART_MAX", 1)
     walk.gone()

@@ -1,7 +1,6 @@
 """The client refuses an agent with another protocol number, and changes nothing there."""
 
 import asyncio
-import json
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -10,14 +9,18 @@ from tempfile import TemporaryDirectory
 import grpc
 import pytest
 
+import api
 import roundelay
+from api import PROTOCOL, Proto, boot_ns
 from fakes import FakeAgent, disconnect
-from processes import Agent, released_program, reserved, run, wait_until
-from roundelay import _api, _calls, aio
-from roundelay._io import protocol, runners
+from processes import Agent, released_program, reserved, wait_until
+from roundelay import aio
 
+UPGRADE = "restart the agent with the new program, following the upgrade steps in the changelog"
 LATER = {"roundelay-protocol": "99", "roundelay-version": "7.1.0"}
-LATER_REFUSAL = rf"runs version 7\.1\.0, .* \(version {protocol.VERSION}\); use the client of version 7\.1\.0"
+LATER_REFUSAL = (
+    rf"runs version 7\.1\.0, .* \(version {roundelay.__version__}\); use the client of version 7\.1\.0"
+)
 
 
 def take_lock(**options: object) -> None:
@@ -65,12 +68,12 @@ def released() -> Iterator[Agent]:
 
 
 def test_number_and_version_are_those_of_the_agent(other: str) -> None:
-    path, _, _ = _api._method("Status")
+    path, _, _ = api.method("Status")
     with grpc.insecure_channel(other) as channel:
         _, call = channel.unary_unary(path).with_call(b"")
 
     headers = dict(call.initial_metadata())
-    assert headers["roundelay-protocol"] == str(protocol.PROTOCOL)
+    assert headers["roundelay-protocol"] == PROTOCOL
     assert headers["roundelay-version"] == roundelay.__version__
 
 
@@ -81,12 +84,11 @@ def test_each_call_states_the_number(fake: FakeAgent) -> None:
         numbers.append(dict(context.invocation_metadata()).get("roundelay-protocol"))
         return {}
 
-    fake.methods = {"Status": answer, "PauseJob": answer}
+    fake.methods["PauseJob"] = answer
     roundelay.pause("a")
-    assert numbers == [str(protocol.PROTOCOL)] * 2
+    assert numbers == [PROTOCOL]
 
 
-@pytest.mark.usefixtures("_endless_limits")
 @pytest.mark.parametrize("timeout", [None, 3600])
 @pytest.mark.parametrize("call", CALLS)
 def test_agent_of_the_release_is_refused_at_once(released: Agent, call: str, timeout: float | None) -> None:
@@ -95,17 +97,8 @@ def test_agent_of_the_release_is_refused_at_once(released: Agent, call: str, tim
 
     assert str(failed.value) == (
         f"cannot use {released.address}: the agent runs version 0.2.0, whose protocol differs from that of "
-        f"this client (version {protocol.VERSION}); {protocol.UPGRADE}, or use the client of version 0.2.0"
+        f"this client (version {roundelay.__version__}); {UPGRADE}, or use the client of version 0.2.0"
     )
-
-
-def test_agent_of_the_release_executes_no_call(released: Agent) -> None:
-    # The public calls would end at their question for the status.
-    with pytest.raises(roundelay.Refused, match=r"version 0\.2\.0,"):
-        runners.run(_calls.ask(released.address, "Send", {"payload": b"refused"}, None))
-
-    sent = run(released.args[0], "send", "first", "--output=json", ROUNDELAY_AGENT=released.address)
-    assert json.loads(sent)["position"] == 1
 
 
 def test_agent_with_a_later_number_is_refused(fake: FakeAgent) -> None:
@@ -123,7 +116,7 @@ def test_upgrade_during_a_change_leaves_its_outcome_unknown(fake: FakeAgent, cal
         disconnect(request, context)
 
     fake.methods[method] = upgrade
-    with pytest.raises(roundelay.OutcomeUnknown, match=f"may have taken effect.*{LATER_REFUSAL}") as failed:
+    with pytest.raises(roundelay.OutcomeUnknown, match=LATER_REFUSAL) as failed:
         CALLS[call](timeout=3600)
     assert not isinstance(failed.value, roundelay.NotSent)
 
@@ -142,9 +135,9 @@ def test_upgrade_ends_a_stream_that_would_wait_for_its_agent(fake: FakeAgent) ->
 
 
 def test_upgrade_ends_a_lock(fake: FakeAgent) -> None:
-    def grant(request: _api.Proto, context: grpc.ServicerContext) -> Iterator[object]:
+    def grant(request: Proto, context: grpc.ServicerContext) -> Iterator[object]:
         yield {"held": {"hold": "id"}}
-        yield {"granted": {"deadline_ns": 10**18}}
+        yield {"granted": {"deadline_ns": boot_ns() + 5 * 10**9}}
         wait_until(lambda: fake.headers is LATER)
         disconnect(request, context)
 

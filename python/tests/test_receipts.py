@@ -6,8 +6,9 @@ import grpc
 import pytest
 
 import roundelay
-from fakes import FakeAgent, refuse
-from roundelay import _api, _writes, aio
+from api import Proto
+from fakes import FakeAgent
+from roundelay import aio
 
 
 def stored(topic: str, agent: str) -> list[str]:
@@ -15,45 +16,23 @@ def stored(topic: str, agent: str) -> list[str]:
         return [message.text for message in messages]
 
 
-def test_other_agent_has_all_messages_when_the_call_returns(
-    other: str, topic: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_writes, "BATCH_MESSAGES", 400)
-    rows = [str(row) for row in range(1002)]
+def test_other_agent_has_all_messages_when_the_call_returns(other: str, topic: str) -> None:
+    rows = [str(row) for row in range(3002)]
 
-    roundelay.publish_all(topic, iter(rows[:1000]))
-    asyncio.run(aio.publish_all(topic, rows[1000:1001]))
+    roundelay.publish_all(topic, iter(rows[:3000]))
+    asyncio.run(aio.publish_all(topic, rows[3000:3001], timeout=0))
     roundelay.publish_all(topic, [])
     roundelay.publish(topic, rows[-1])
     assert stored(topic, other) == rows
 
 
-def test_repetition_publishes_only_the_missing_messages(
-    other: str, topic: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_writes, "BATCH_BYTES", 2)
+def test_repetition_publishes_only_the_missing_messages(other: str, topic: str) -> None:
     roundelay.publish_all(topic, list("abc"), id="import")
     roundelay.publish_all(topic, list("abcde"), id="import", agent=other)
     assert stored(topic, other) == list("abcde")
 
-    with pytest.raises(roundelay.OutcomeUnknown, match=r"first 2 messages are published.*another content"):
+    with pytest.raises(roundelay.OutcomeUnknown, match=r"message 3.*another content"):
         roundelay.publish_all(topic, list("abx"), id="import")
-
-
-def test_batch_that_a_stopping_agent_refuses_may_be_published(fake: FakeAgent) -> None:
-    is_repeated = []
-
-    def stop(request: _api.Proto, context: grpc.ServicerContext) -> None:
-        is_repeated.append(request.id.HasField("repetition"))
-        if len(is_repeated) == 1:
-            refuse(request, context)
-        context.set_trailing_metadata((("roundelay-outcome", "refused"),))
-        context.abort(grpc.StatusCode.FAILED_PRECONDITION, "another group")
-
-    fake.methods["PublishStream"] = stop
-    with pytest.raises(roundelay.OutcomeUnknown, match="leaving"):
-        roundelay.publish_all("news", ["a", "b"], timeout=60)
-    assert is_repeated == [False, True]
 
 
 def test_one_text_is_no_list_of_messages() -> None:
@@ -65,7 +44,7 @@ def test_one_text_is_no_list_of_messages() -> None:
 def test_agent_that_gives_up_is_not_asked_again(timeout: float | None, fake: FakeAgent) -> None:
     is_patient = []
 
-    def give_up(request: _api.Proto, context: grpc.ServicerContext) -> None:
+    def give_up(request: Proto, context: grpc.ServicerContext) -> None:
         is_patient.append(request.is_patient)
         context.set_trailing_metadata((("roundelay-outcome", "unknown"),))
         context.abort(grpc.StatusCode.DEADLINE_EXCEEDED, "it keeps spreading")

@@ -10,8 +10,11 @@ import sys
 import tomllib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from types import FunctionType, ModuleType
+
+import pytest
 
 import roundelay
 from processes import RELEASE, RELEASES, SAMPLES, Agent, reserved, unpack
@@ -22,7 +25,11 @@ def load(release: Path) -> ModuleType:
     name = f"{release.parent.name}_{release.name}"
     spec = importlib.util.spec_from_file_location(name, release / "src/roundelay/__init__.py")
     module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
+
+    # It finds its data files by its own name.
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(sys.modules, "roundelay", module)
+        spec.loader.exec_module(module)
     return module
 
 
@@ -33,7 +40,9 @@ def is_constructed(item: type) -> bool:
 
 def assigned(constructor: FunctionType) -> dict[str, object]:
     """Returns the attributes that a constructor sets, each with the annotation of its parameter."""
-    names = (each.argval for each in dis.get_instructions(constructor) if each.opname == "STORE_ATTR")
+    # Since Python 3.13, one instruction can load two variables.
+    steps = pairwise(dis.get_instructions(constructor))
+    names = (step.argval for load, step in steps if step.opname == "STORE_ATTR" and "self" in load.argrepr)
     return {name: constructor.__annotations__.get(name) for name in names}
 
 

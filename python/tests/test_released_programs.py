@@ -39,6 +39,7 @@ PRIVATE = re.compile(
     r"""
     (?<!\bself)(?<!\bos)\._[a-zA-Z]            # a private module or attribute
     | from\ roundelay\S*\ import\ [\w, ]*\b_   # the import of a private name
+    | co_name\ ==\ "_ | is_in_client\(frame\)\ and   # the functions that a call runs
     | '(docs|crates)/                          # a file that the sample of the release lacks
     | released_program\(                       # the agent of another release
     """,

@@ -51,7 +51,7 @@ def test_errors_name_the_remedy(served: tuple[Path, str]) -> None:
     socket, address = served
     with pytest.raises(roundelay.Refused, match="only at its socket; set ROUNDELAY_AGENT=/"):
         roundelay.publish("news", "hello", agent=address)
-    with pytest.raises(roundelay.NoAgent, match="no connection to an agent at /"):
+    with pytest.raises(roundelay.NoAgent, match="no agent at /"):
         roundelay.publish("news", "hello", agent=socket.with_name("missing"))
 
 

@@ -1,6 +1,7 @@
 """Streams continue after restarts, interruptions and timeouts, at members and at observers."""
 
 import asyncio
+import signal
 import sys
 import threading
 import time
@@ -16,8 +17,6 @@ import pytest
 import roundelay
 from processes import Machine, wait_until
 from roundelay import aio
-from roundelay._io import runners
-from roundelay._streams import inbox, link
 
 
 def texts(stream: Iterator[roundelay.Rumor | roundelay.Message], count: int) -> list[str]:
@@ -144,10 +143,7 @@ def test_interruptions_lose_no_message(topic: str, name: str | None) -> None:
     assert interruptions > 20
 
 
-def test_threads_share_a_stream(local: Machine, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    # The thread of the stream has to wait for its readers, too.
-    monkeypatch.setattr(inbox, "ENTRIES_MAX", 4)
-
+def test_threads_share_a_stream(local: Machine, topic: str) -> None:
     def work() -> list[str]:
         return list(iter(lambda: next(rumors).text, "end"))
 
@@ -182,7 +178,6 @@ def test_tasks_share_a_stream_and_cancel_reads(local: Machine, topic: str) -> No
 
 
 def test_only_named_streams_wait_without_a_limit(stack: ExitStack, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(link, "RESTART_MAX", 0.3)
     machine = Machine(stack, "web1")
     monkeypatch.setenv("ROUNDELAY_AGENT", machine.address)
 
@@ -197,8 +192,8 @@ def test_only_named_streams_wait_without_a_limit(stack: ExitStack, monkeypatch: 
         machine.kill()
         with pytest.raises(roundelay.NoAgent):
             next(plain)
-        assert time.monotonic() - killed > 0.1
-        with pytest.raises(TimeoutError, match="no connection"):
+        assert time.monotonic() - killed > 25
+        with pytest.raises(TimeoutError, match="lost the agent"):
             named.get(timeout=0.5)
 
         machine.start()
@@ -227,13 +222,47 @@ def test_gaps_are_reported(
 
 
 @pytest.mark.usefixtures("other")
-def test_dropped_stream_ends_its_threads() -> None:
-    # The stream would otherwise use the threads of earlier tests.
-    runners._processes.clear()
-    before = set(threading.enumerate())
+def test_dropped_stream_frees_its_name() -> None:
+    def is_free() -> bool:
+        with suppress(roundelay.Refused), roundelay.deliveries(name="reader"):
+            return True
+        return False
+
     messages = roundelay.deliveries(name="reader")
-    started = [thread for thread in set(threading.enumerate()) - before if "roundelay" in thread.name]
-    assert started
+    assert not is_free()
 
     del messages
-    wait_until(lambda: not any(thread.is_alive() for thread in started))
+    wait_until(is_free)
+
+
+@pytest.mark.usefixtures("other")
+def test_unread_stream_does_not_stall_the_others(topic: str) -> None:
+    payloads = [bytes([number]) * (3 << 20) for number in range(8)]
+
+    with roundelay.subscribe(topic) as unread, roundelay.subscribe(topic) as read:
+        for payload in payloads:
+            roundelay.publish(topic, payload)
+            assert read.get(60).payload == payload
+        assert [unread.get(60).payload for _ in payloads] == payloads
+
+
+def test_calls_outlast_a_short_freeze_of_their_agent(stack: ExitStack) -> None:
+    machine = Machine(stack, "web1").start()
+    roundelay.set("before", "x", agent=machine.address, timeout=60)
+
+    with ThreadPoolExecutor() as pool:
+        machine.suspend()
+        published = pool.submit(roundelay.publish, "news", "x", agent=machine.address)
+        acquired = pool.submit(roundelay.acquire, "backup", ttl=60, agent=machine.address)
+        time.sleep(7)
+        machine.agent.send_signal(signal.SIGCONT)
+        assert published.result()
+        assert acquired.result().fence
+
+
+def test_idle_reader_is_warned_of_a_frozen_agent(stack: ExitStack, caplog: pytest.LogCaptureFixture) -> None:
+    machine = Machine(stack, "web1").start()
+
+    with roundelay.deliveries(agent=machine.address):
+        machine.suspend()
+        wait_until(lambda: "does not respond" in caplog.text)

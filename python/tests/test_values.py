@@ -11,9 +11,10 @@ import grpc
 import pytest
 
 import roundelay
+from api import Proto
 from fakes import FakeAgent, disconnect, refuse
 from processes import PROGRAM, Machine, group, run, wait_until
-from roundelay import _api, aio
+from roundelay import aio
 
 VERSION = "0a" * 16
 
@@ -153,25 +154,23 @@ def test_swaps_count_exactly(local: Machine, remote: str, topic: str) -> None:
     assert roundelay.get(topic).text == "40"
 
 
-def report_conflict(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+def report_conflict(_request: Proto, context: grpc.ServicerContext) -> None:
     context.set_trailing_metadata([("roundelay-outcome", "refused"), ("roundelay-conflict", VERSION)])
     context.abort(grpc.StatusCode.FAILED_PRECONDITION, "the value has changed")
 
 
-def cannot_tell(_request: _api.Proto, context: grpc.ServicerContext) -> None:
+def cannot_tell(_request: Proto, context: grpc.ServicerContext) -> None:
     context.set_trailing_metadata([("roundelay-outcome", "unknown")])
     context.abort(grpc.StatusCode.OUT_OF_RANGE, "the agent cannot tell")
 
 
-@pytest.mark.parametrize(
-    ("last", "error"), [(report_conflict, roundelay.Conflict), (cannot_tell, roundelay.OutcomeUnknown)]
-)
-def test_only_the_agent_settles_a_lost_answer(fake: FakeAgent, last: object, error: type[Exception]) -> None:
+@pytest.mark.parametrize("last", [report_conflict, cannot_tell])
+def test_lost_answer_never_becomes_a_conflict(fake: FakeAgent, last: object) -> None:
     requests = []
     answers = iter([disconnect, refuse, last])
     fake.methods["Retain"] = lambda *call: requests.append(call[0]) or next(answers)(*call)
 
-    with pytest.raises(error):
+    with pytest.raises(roundelay.OutcomeUnknown):
         roundelay.set("state", "v1", if_absent=True)
     ((_, began_ms),) = {(it.message.id.series, it.began_ms) for it in requests}
     assert began_ms

@@ -3,7 +3,6 @@
 import inspect
 import math
 import socket
-import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager
@@ -13,20 +12,13 @@ import grpc
 import pytest
 
 import roundelay
+from api import Proto
 from fakes import FakeAgent, doubting
-from processes import PROGRAM, wait_until
-from roundelay import _api, _calls, _waits
-from roundelay._io import runners
+from processes import wait_until
 
 CALLS = [name for name in (*roundelay.__all__, "set") if inspect.isfunction(getattr(roundelay, name))]
 #: These options take anything for true or false, or are used only later.
 UNCHECKED = {"shared", "now", "retain", "fifo", "exact", "once", "state_dir"}
-
-
-@pytest.fixture(autouse=True)
-def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_calls, "ADVICE_AFTER", 0.05)
-    monkeypatch.setattr(_calls, "CHECK_INTERVAL", 0.05)
 
 
 @pytest.fixture
@@ -37,7 +29,7 @@ def _silent(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def hang(_request: _api.Proto, context: grpc.ServicerContext) -> object:
+def hang(_request: Proto, context: grpc.ServicerContext) -> object:
     wait_until(lambda: not context.is_active())
     return {}
 
@@ -85,16 +77,19 @@ NO_ANSWER = "the agent has no answer from web3; `roundelay doctor` shows why"
         ("release", {"awaited_members": ["web3"]}, NO_ANSWER),
         ("jobs", {"through": "web3"}, NO_ANSWER),
         ("lock", {"through": "web3"}, NO_ANSWER),
-        ("deliveries", {"through": "web3"}, NO_ANSWER),
-        ("set", {}, _waits.SLOW_MEMBER),
-        ("publish", {}, _waits.NO_RECEIPT),
-        ("publish", {"observer": True, "is_alone": True}, _waits.CUT_OFF),
+        ("set", {}, "`roundelay doctor` checks each of them"),
+        ("publish", {}, "it keeps spreading, and a link may be slow"),
+        (
+            "publish",
+            {"observer": True, "is_alone": True},
+            "`roundelay doctor` shows which agents are missing",
+        ),
     ],
 )
 def test_timeout_names_whom_the_call_has_waited_for(
     function: str, status: dict[str, object], cause: str, fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def answer(request: _api.Proto, context: grpc.ServicerContext) -> object:
+    def answer(request: Proto, context: grpc.ServicerContext) -> object:
         # The member of an observer is frozen.
         if "through" in status and not request.local:
             hang(request, context)
@@ -103,13 +98,9 @@ def test_timeout_names_whom_the_call_has_waited_for(
     fake.methods = dict.fromkeys(("Values", "Send", "Release", "Lock", "Retain", "Publish"), hang)
     fake.methods["Status"] = answer
     monkeypatch.setenv("ROUNDELAY_LOCK", "outer")
-    monkeypatch.setattr(_calls, "MARGIN", 0.1)
-    monkeypatch.setattr(_waits, "LOCAL_TIMEOUT", 60)
-    monkeypatch.setattr(_waits, "MEMBER_TIMEOUT", 0.01 if "through" in status else 60)
-    monkeypatch.setattr(_waits, "ANSWER_AGE_MAX", 0)
 
     # On a busy machine, the time may be over before the request has arrived.
-    for timeout in (0.1, 1, 10):
+    for timeout in (2, 10):
         with pytest.raises(roundelay.Error) as failed:
             call(function, timeout=timeout)
         if cause in str(failed.value):
@@ -119,45 +110,12 @@ def test_timeout_names_whom_the_call_has_waited_for(
     assert function != "get" or isinstance(failed.value, roundelay.Unavailable)
 
 
-@pytest.mark.parametrize(
-    "status",
-    [
-        {},
-        {"awaited_members": [f"web{number}" for number in range(10)]},
-        {"quorum": False, "missing": MISSING, "majority": {"needs": "web3"}},
-        {"view": 0, "waiting_for": ["web2", "web3"]},
-        {"view": 0, "unanswered": ["web2:7464"]},
-    ],
-)
-def test_timeout_has_the_words_of_the_command(
-    status: dict[str, object], fake: FakeAgent, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    fake.methods["Status"] = lambda *call: fake.status(*call) | status
-    fake.methods |= {"Send": hang, "SendStream": hang}
-    for limit in ("LOCAL_TIMEOUT", "MEMBER_TIMEOUT"):
-        monkeypatch.setattr(_waits, limit, 60)
-    monkeypatch.setattr(_waits, "ANSWER_AGE_MAX", 0)
-
-    error = runners.run(_waits.Wait(fake.address, _waits.Awaited.MEMBERS).timed_out())
-    words = str(error).removeprefix("no answer in time")
-
-    # On a busy machine, the command may learn no cause in a short time.
-    for timeout in ("200ms", "2s", "10s"):
-        command = [PROGRAM, "send", "a", "--timeout", timeout]
-        said = subprocess.run(command, capture_output=True, text=True, check=False).stderr
-        if words in said:
-            break
-    assert said.endswith(f"no answer within {timeout}{words}\n")
+def test_address_may_be_the_one_that_the_agent_prints(other: str) -> None:
+    assert roundelay.members(agent=f"http://{other}/")
 
 
-@pytest.mark.parametrize("address", ["127.0.0.1:7465", "[::1]:7465"])
-def test_address_may_be_the_one_that_the_agent_prints(address: str) -> None:
-    assert _api.address_of(f"http://{address}/") == address
-
-
-@pytest.mark.usefixtures("_silent", "_endless_limits")
-def test_every_call_keeps_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_calls, "MARGIN", 0.1)
+@pytest.mark.usefixtures("_silent")
+def test_every_call_keeps_its_timeout() -> None:
     with ThreadPoolExecutor(len(CALLS)) as pool:
         results = [pool.submit(call, function, timeout=0.3) for function in CALLS]
         assert all(isinstance(result.exception(60), roundelay.NoAgent) for result in results)
@@ -203,7 +161,7 @@ def test_wait_for_too_many_agents_is_reported(fake: FakeAgent, caplog: pytest.Lo
 def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCaptureFixture) -> None:
     def lock(*_: object) -> Iterator[object]:
         wait_until(lambda: "waiting for the lock a" in caplog.text)
-        yield {"lost": {"reason": "enough"}}
+        yield {"skipped": {}}
 
     stopped = doubting("NO_MAJORITY") | {"quorum": False, "majority": {"needs": "web1 or web3"}}
     fake.methods["Status"] = lambda *call: fake.status(*call) | stopped
@@ -211,7 +169,7 @@ def test_wait_for_a_majority_is_reported(fake: FakeAgent, caplog: pytest.LogCapt
     fake.methods["Lock"] = lock
 
     call("send")
-    with pytest.raises(roundelay.Refused, match="enough"):
+    with pytest.raises(roundelay.NotDue):
         call("lock")
     assert caplog.text.count("cannot reach a majority") == 2
-    assert caplog.text.count("a majority needs web1 or web3") == 2
+    assert caplog.text.count("web1 or web3") == 2

@@ -2,12 +2,12 @@
 
 use crate::{
     api::{Failure, Reply, v1},
-    connection::Agent,
+    connection::{Agent, is_unsent},
     fault::CallResult,
     link::{Link, Policy, RESTART_MAX},
 };
 use roundelay::{backoff::Backoff, holds::NOTE_BYTES_MAX};
-use std::time::Duration;
+use std::{mem::replace, time::Duration};
 use tokio::time::timeout;
 
 /// The interval between calls that watch for changes.
@@ -37,15 +37,34 @@ pub async fn members(agent: &Agent) -> CallResult<v1::MembersResponse> {
     ask(agent, agent.calls.clone().members(v1::MembersRequest {})).await
 }
 
-/// Pauses or resumes a job, which is safe to repeat.
-pub async fn set_paused(link: &mut Link, name: String, paused: bool) -> CallResult<()> {
-    let request = v1::PauseJobRequest { name, paused, machine: String::new() };
-    link.repeat(Policy::Slow, async |link| {
+/// One call that pauses or resumes a job. It is safe to repeat.
+#[derive(Debug)]
+pub struct Pause {
+    request: v1::PauseJobRequest,
+    /// Whether an attempt may have taken effect.
+    pub(crate) is_uncertain: bool,
+}
+
+impl Pause {
+    pub fn new(name: String, paused: bool) -> Self {
+        let request = v1::PauseJobRequest { name, paused, machine: String::new() };
+        Self { request, is_uncertain: false }
+    }
+
+    pub async fn run(&mut self, link: &mut Link) -> CallResult<()> {
+        link.repeat_with(Policy::Slow, self, Self::attempt).await
+    }
+
+    async fn attempt(&mut self, link: &mut Link) -> CallResult<()> {
         let mut calls = link.agent.calls.clone();
-        let answer = long_call(&link.agent, calls.pause_job(request.clone())).await?;
+        let was_uncertain = replace(&mut self.is_uncertain, true);
+        let answer = long_call(&link.agent, calls.pause_job(self.request.clone())).await?;
+
+        if answer.as_ref().is_err_and(|it| is_unsent(it) || !Failure::of(it).is_uncertain()) {
+            self.is_uncertain = was_uncertain;
+        }
         repeatable(link, answer).map(drop)
-    })
-    .await
+    }
 }
 
 /// Says that a crontab has these jobs and no others, and returns a result for each one. This is safe to repeat.
@@ -85,8 +104,8 @@ pub async fn limited_call<T>(agent: &Agent, call: impl Future<Output = T>) -> Ca
     if agent.waits_until.is_some() { Ok(call.await) } else { long_call(agent, call).await }
 }
 
-/// Returns the response of a change that is safe to repeat, even if its outcome is unknown.
-fn repeatable<T>(link: &Link, answer: Reply<T>) -> CallResult<T> {
+/// Returns the response of a call that is safe to repeat, even if its outcome is unknown.
+pub(crate) fn repeatable<T>(link: &Link, answer: Reply<T>) -> CallResult<T> {
     match answer {
         Err(status) if Failure::of(&status).is_temporary() => Err(link.postpone(&status)),
         answer => response(&link.agent, answer),

@@ -2,35 +2,38 @@
 
 #![warn(missing_docs)]
 
+pub mod binding;
 mod delay;
 pub(crate) mod error;
 mod guards;
 pub(crate) mod holds;
 pub(crate) mod jobs;
 pub(crate) mod lock;
+mod log;
 pub(crate) mod members;
 pub(crate) mod read;
+mod status;
 pub(crate) mod stream;
 pub(crate) mod version;
 pub(crate) mod write;
 
 use crate::{
-    AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LOG_TARGET,
-    LockBuilder, Member, PublishAllBuilder, PublishBuilder, Run, Schedule, SendBuilder,
-    SubscribeBuilder, Value,
+    AcquireBuilder, BreakBuilder, DeliveriesBuilder, Error, Hold, Job, JobBuilder, LockBuilder,
+    Member, PublishAllBuilder, PublishBuilder, Run, Schedule, SendBuilder, SubscribeBuilder, Value,
     api::v1,
-    calls::set_paused,
+    calls::Pause,
     connector::Connector,
+    enclosing::runs_under_lock,
     fault::CallResult,
-    link::{Link, Notice, Patience, Policy, Target, runs_under_lock},
-    settings::{self, DEFAULT_ADDRESS},
+    link::{ANSWER_MARGIN, Link, Patience, Policy, Target},
+    values::Found,
     waits::{Awaited, Wait},
     writer::Retention,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use guards::Guards;
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -40,9 +43,12 @@ use std::time::Duration;
 pub struct Client {
     timeout: Option<Duration>,
     is_local: bool,
+    /// Whether the agent is known to exist, so that its absence counts as a restart.
+    has_answered: bool,
     calls: Connector,
     /// Locks have their own connection, so that no large message delays a renewal.
     locks: Connector,
+    streams: Connector,
     guards: Guards,
 }
 
@@ -52,30 +58,26 @@ impl Client {
     /// It uses `$ROUNDELAY_AGENT`, or else the agent or the only socket in the file of settings, or else
     /// `127.0.0.1:7464`. At that last address, it refuses the agent of another ordinary user.
     pub async fn connect() -> Result<Self, Error> {
-        let named = settings::agent().map_err(Error::invalid)?;
-        let is_default = named.is_none();
-        let address = named.unwrap_or_else(|| DEFAULT_ADDRESS.into());
-        Self::open(Target { address, is_default, credentials: None }).await
+        Self::open(Target::of_program().map_err(Error::invalid)?).await
     }
 
     /// Connects to the agent at a loopback address, or at the path of its socket. Fails if it is not running.
     pub async fn connect_to(address: &str) -> Result<Self, Error> {
-        Self::open(Target { address: address.into(), is_default: false, credentials: None }).await
+        Self::open(Target::at(address.into())).await
     }
 
     async fn open(target: Target) -> Result<Self, Error> {
-        let calls = Connector::shared(target.clone());
-        let mut link = Link::open(calls.clone(), Patience::Brief, log).await.map_err(Error::of)?;
-        link.local_status().await.map_err(Error::of)?;
+        let client = Self::at(target.clone());
+        client.link().await.map_err(Error::of)?.local_status().await.map_err(Error::of)?;
 
-        let locks = Connector::shared(target);
-        Ok(Self { timeout: None, is_local: false, calls, locks, guards: Guards::default() })
+        // With a connection each, busy streams can use several threads of a runtime.
+        Ok(Self { streams: target.into(), ..client.answered() })
     }
 
     /// Returns a clone whose calls each have this time limit. For a lock or a stream, it limits the wait until that begins.
     ///
-    /// The answer about a lock or an audience may take three seconds longer. Zero suits only a lock, which then does not
-    /// wait for another holder. The limit does not apply to the methods of a guard.
+    /// The answer about a lock or an audience may take three seconds longer. With zero, a call makes one attempt,
+    /// for which the agent has three seconds. The limit does not apply to the methods of a guard.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout: Some(timeout), ..self.clone() }
@@ -173,12 +175,12 @@ impl Client {
 
     /// Makes all machines skip a job. A run that has begun goes on.
     pub async fn pause(&self, job: &str) -> Result<(), Error> {
-        self.call(Awaited::Change, |link| Box::pin(set_paused(link, job.into(), true))).await
+        self.set_paused(job, true).await
     }
 
     /// Ends the pause of a job.
     pub async fn resume(&self, job: &str) -> Result<(), Error> {
-        self.call(Awaited::Change, |link| Box::pin(set_paused(link, job.into(), false))).await
+        self.set_paused(job, false).await
     }
 
     /// Publishes a message to every machine, in no particular order. The value of the topic stays unchanged.
@@ -284,7 +286,24 @@ impl Client {
         DeliveriesBuilder::new(self.clone())
     }
 
+    async fn set_paused(&self, job: &str, paused: bool) -> Result<(), Error> {
+        let mut pause = Pause::new(job.into(), paused);
+        let link = self.link();
+        let call = Box::pin(async {
+            let mut link = link.await?;
+            link.repeat(Policy::Prompt, Link::check_running).await?;
+            pause.run(&mut link).await
+        });
+
+        let answer = self.wait_for(Awaited::Change, call).await;
+        answer.map_err(|error| if pause.is_uncertain { error.uncertain() } else { error })
+    }
+
     async fn read(&self, topic: &str, is_pattern: bool) -> Result<Vec<Value>, Error> {
+        read::to_values(self.find(topic, is_pattern).await?).map_err(Error::of)
+    }
+
+    async fn find(&self, topic: &str, is_pattern: bool) -> Result<Found, Error> {
         let awaited = Awaited::values(self.is_local);
         let request = v1::ValuesRequest {
             topic: topic.into(),
@@ -292,7 +311,10 @@ impl Client {
             local: self.is_local,
             ..<_>::default()
         };
-        self.call(awaited, |link| Box::pin(read::values(link, request))).await
+
+        let link = self.for_values().link();
+        let call = Box::pin(async { crate::values::read(&mut link.await?, &request).await });
+        self.wait_for(awaited, call).await
     }
 
     /// Runs a call on the shared connection, within the time limit.
@@ -314,24 +336,44 @@ impl Client {
         let wait = Wait::new(self.calls.clone(), awaited);
         tokio::select! {
             biased;
-            answer = wait.within(self.timeout, call) => answer.map_err(Error::of),
+            answer = wait.within(self.limit(), call) => answer.map_err(Error::of),
             never = Box::pin(delay::warn_of(&wait, "call")) => match never {},
         }
     }
 
     /// Gets the shared connection. Its patience begins at once, so that an absent agent is reported before a timeout.
-    fn link(&self) -> BoxFuture<'_, CallResult<Link>> {
-        let patience = Patience::within(self.timeout);
-        Box::pin(Link::when_running(self.calls.clone(), patience, log))
+    fn link(&self) -> BoxFuture<'static, CallResult<Link>> {
+        self.link_over(self.calls.clone(), Patience::within(self.timeout))
+    }
+
+    fn link_over(
+        &self,
+        connector: Connector,
+        patience: Patience,
+    ) -> BoxFuture<'static, CallResult<Link>> {
+        if self.has_answered || !patience.needs_running_agent() {
+            Box::pin(Link::when_running(connector, patience, log::outages()))
+        } else {
+            Box::pin(Link::open(connector, patience, log::outages()))
+        }
+    }
+
+    /// A lock outlives a restart of the agent, so the values that its holder needs wait for that.
+    fn for_values(&self) -> Cow<'_, Self> {
+        if self.has_answered || !self.is_under_lock() {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(self.clone().answered())
+    }
+
+    /// The time after which a call fails. Even a single attempt needs some.
+    fn limit(&self) -> Option<Duration> {
+        self.timeout.map(|it| if it.is_zero() { ANSWER_MARGIN } else { it })
     }
 
     fn is_under_lock(&self) -> bool {
         !self.guards.is_empty() || runs_under_lock()
     }
-}
-
-fn log(notice: Notice<'_>) {
-    tracing::info!(target: LOG_TARGET, "{}", notice.text);
 }
 
 fn millis(time: Duration) -> u64 {

@@ -1,6 +1,7 @@
 //! Connects to an agent.
 
 mod answer;
+mod recent;
 
 pub use answer::Answer;
 
@@ -14,6 +15,7 @@ use crate::{
     },
     explanation::Explanation,
     fault::{CallError, CallResult, Fault},
+    forks::{self, Private},
     retry::Retry,
     target::{RESTART_MAX, Target},
     trust,
@@ -21,6 +23,7 @@ use crate::{
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use recent::LastAnswer;
 use roundelay::{
     CredentialsError,
     host::{
@@ -35,9 +38,10 @@ use std::{
     future::ready,
     io,
     net::IpAddr,
+    os::fd::AsFd as _,
     path::Path,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -55,8 +59,6 @@ use tonic::{
 /// The time limit for a call that a working agent answers at once.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// For this long after an answer, the agent counts as running.
-const RECENT: Duration = Duration::from_millis(5);
 /// The pause before the next attempt while the queue of a socket is full.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// Only agents on other machines are pinged. Without pings, a call would wait forever after a power
@@ -68,6 +70,8 @@ const UNREAD_BYTES: u32 = 256 << 10;
 /// The flow-control window of the connection. The HTTP/2 library counts 256 bytes for each small
 /// unread answer, and closes the connection at half of this limit. One call never reaches that.
 const ALL_UNREAD_BYTES: u32 = 64 * UNREAD_BYTES;
+/// The same for an agent on this machine, where a hundred streams may share a connection. This is the limit of HTTP/2.
+const LOCAL_UNREAD_BYTES: u32 = i32::MAX.cast_unsigned();
 /// The largest frame from an agent on this machine. Each frame costs both sides a system call. On a slow link, such a
 /// frame would delay the other calls.
 const LOCAL_FRAME_BYTES: u32 = UNREAD_BYTES / 4;
@@ -81,19 +85,16 @@ pub struct Agent {
     pub address: Endpoint,
     pub calls: Client,
     /// The same connection, to share it with other processes and to close it.
-    pub socket: Arc<SharedSocket>,
+    pub socket: Arc<Private<SharedSocket>>,
     /// Whether the agent is on this machine.
     pub is_here: bool,
     /// Whether the connection uses a key or a certificate.
     pub has_credentials: bool,
     /// Until this time, calls also wait for an agent that does not respond.
     pub waits_until: Option<Instant>,
+    pub(crate) connection: Connection,
     pub(crate) last_answer: LastAnswer,
 }
-
-/// When the agent last answered a write on one connection.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LastAnswer(Arc<Mutex<Option<Instant>>>);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the connection to the agent is closed")]
@@ -114,18 +115,6 @@ impl MemberTarget {
     }
 }
 
-impl LastAnswer {
-    pub(crate) fn note(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-    }
-
-    /// Whether a new question would tell no more about the agent than that answer.
-    pub(crate) fn is_recent(&self) -> bool {
-        let time = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        time.is_some_and(|time| time.elapsed() < RECENT)
-    }
-}
-
 impl Agent {
     /// Connects to the agent at an address that the caller has chosen.
     pub async fn reach(address: &str, credentials: Option<Credentials>) -> CallResult<Self> {
@@ -134,6 +123,16 @@ impl Agent {
     }
 
     pub(crate) async fn reach_target(target: &Target) -> CallResult<Self> {
+        loop {
+            let forks = forks::count();
+            let agent = Self::connect(target).await?;
+            if forks::count() == forks {
+                return Ok(agent);
+            }
+        }
+    }
+
+    async fn connect(target: &Target) -> CallResult<Self> {
         let Target { address, is_default, credentials } = target;
         let address = match Endpoint::parse(address).map_err(invalid_address)? {
             Endpoint::Socket(path) => return Self::at_socket(&path).await,
@@ -180,18 +179,10 @@ impl Agent {
             _ => absent(&address, error),
         })?;
 
-        let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?).into();
-        let calls =
-            handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
-        Ok(Self {
-            address,
-            calls,
-            socket,
-            is_here: true,
-            has_credentials: false,
-            waits_until: None,
-            last_answer: LastAnswer::default(),
-        })
+        let socket = SharedSocket::Real(SockRef::from(&stream).try_clone()?);
+        let stream = Box::new(Private::new(stream, |it| Some(it.as_fd())));
+        let connection = handshake(stream, true).await.map_err(|error| absent(&address, error))?;
+        Ok(Self::local(address, connection, socket))
     }
 
     /// Starts to use a connection to `ip`, with TLS if there are credentials.
@@ -203,7 +194,7 @@ impl Agent {
     ) -> CallResult<Self> {
         let address = Endpoint::Tcp(address);
         let is_here = is_loopback(ip);
-        let socket = stream.share()?.into();
+        let socket = stream.share()?;
         stream.set_nodelay(true)?;
 
         let Some(credentials) = credentials else {
@@ -217,17 +208,10 @@ impl Agent {
                 return Err(Fault::NeedsKey.because(reason));
             }
 
-            let calls =
-                handshake(Box::new(stream), true).await.map_err(|error| absent(&address, error))?;
-            return Ok(Self {
-                address,
-                calls,
-                socket,
-                is_here,
-                has_credentials: false,
-                waits_until: None,
-                last_answer: LastAnswer::default(),
-            });
+            let stream = Box::new(Private::new(stream, TcpStream::descriptor));
+            let connection =
+                handshake(stream, true).await.map_err(|error| absent(&address, error))?;
+            return Ok(Self::local(address, connection, socket));
         };
 
         let refused = |error: io::Error| {
@@ -242,16 +226,22 @@ impl Agent {
             secured => secured.map_err(refused)?,
         };
 
-        let calls = handshake(Box::new(stream), is_here).await.map_err(refused)?;
-        Ok(Self {
+        let connection = handshake(Box::new(stream), is_here).await.map_err(refused)?;
+        Ok(Self { is_here, has_credentials: true, ..Self::local(address, connection, socket) })
+    }
+
+    /// Describes an agent on this machine that needs no credentials.
+    fn local(address: Endpoint, connection: Connection, socket: SharedSocket) -> Self {
+        Self {
             address,
-            calls,
-            socket,
-            is_here,
-            has_credentials: true,
+            calls: connection.client(),
+            socket: Arc::new(Private::new(socket, SharedSocket::descriptor)),
+            is_here: true,
+            has_credentials: false,
             waits_until: None,
+            connection,
             last_answer: LastAnswer::default(),
-        })
+        }
     }
 
     /// The answer of the agent if it does not serve this connection.
@@ -397,7 +387,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 fn handshake(
     io: Box<dyn Transport>,
     is_here: bool,
-) -> Pin<Box<dyn Future<Output = io::Result<Client>> + Send>> {
+) -> Pin<Box<dyn Future<Output = io::Result<Connection>> + Send>> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
@@ -408,7 +398,9 @@ fn handshake(
         .initial_stream_window_size(unread_bytes(UNREAD_BYTES))
         .initial_connection_window_size(ALL_UNREAD_BYTES);
     if is_here {
-        builder.max_frame_size(LOCAL_FRAME_BYTES);
+        builder
+            .max_frame_size(LOCAL_FRAME_BYTES)
+            .initial_connection_window_size(LOCAL_UNREAD_BYTES);
     }
     if let Some(duration) = reset_stream_duration() {
         builder.reset_stream_duration(duration);
@@ -424,9 +416,7 @@ fn handshake(
             }
         });
 
-        Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+        Ok(Connection { calls })
     })
 }
 
@@ -434,6 +424,18 @@ fn handshake(
 #[derive(Clone, Debug)]
 pub struct Connection {
     calls: SendRequest<Body>,
+}
+
+impl Connection {
+    fn client(&self) -> Client {
+        AgentClient::with_origin(self.clone(), Uri::from_static("http://agent"))
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.calls.is_closed()
+    }
 }
 
 impl Service<http::Request<Body>> for Connection {
@@ -447,7 +449,7 @@ impl Service<http::Request<Body>> for Connection {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        if self.calls.is_closed() {
+        if self.is_closed() {
             return Box::pin(ready(Err(Unsent.into())));
         }
 
@@ -470,7 +472,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_call_on_a_closed_connection_is_unsent() {
         let (near, far) = duplex(1 << 16);
-        let mut calls = handshake(Box::new(near), true).await.unwrap();
+        let mut calls = handshake(Box::new(near), true).await.unwrap().client();
 
         // The call begins before the other side closes.
         let first = calls.status(v1::StatusRequest::default());

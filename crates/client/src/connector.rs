@@ -18,6 +18,8 @@ use tokio::{
 /// With this many references, a connection takes no further calls. A call has one to three. This keeps a burst of
 /// calls below the limits of HTTP/2.
 const REFERENCES_MAX: usize = 1000;
+/// The same for streams. Each may leave a whole window of small answers unread.
+const STREAM_REFERENCES_MAX: usize = 100;
 
 /// One attempt to connect. Each caller drives it, so none depends on a future that is no longer polled.
 type Attempt = Shared<BoxFuture<'static, CallResult<Agent>>>;
@@ -28,6 +30,7 @@ pub struct Connector {
     pub(crate) target: Target,
     /// None if each call has its own connection.
     shared: Option<Arc<Mutex<Vec<RuntimeSlot>>>>,
+    references_max: usize,
 }
 
 /// A connection works only while its runtime runs, so each runtime has its own.
@@ -46,14 +49,19 @@ struct Slot(Mutex<Option<Attempt>>);
 
 impl From<Target> for Connector {
     fn from(target: Target) -> Self {
-        Self { target, shared: None }
+        Self { target, shared: None, references_max: REFERENCES_MAX }
     }
 }
 
 impl Connector {
     /// Returns a connector whose clones share their connection.
     pub(crate) fn shared(target: Target) -> Self {
-        Self { target, shared: Some(Arc::default()) }
+        Self { shared: Some(Arc::default()), ..target.into() }
+    }
+
+    /// Like [`Self::shared`], for calls whose answers may stay unread.
+    pub(crate) fn for_streams(target: Target) -> Self {
+        Self { references_max: STREAM_REFERENCES_MAX, ..Self::shared(target) }
     }
 
     pub(crate) fn is_shared(&self) -> bool {
@@ -65,9 +73,9 @@ impl Connector {
         let Some(slot) = self.slot() else { return self.target.reach(patience).await };
 
         loop {
-            let agent = slot.attempt(&self.target).await?;
+            let agent = slot.attempt(self).await?;
             // Any number of callers may have waited for the same attempt.
-            if references(&agent) <= REFERENCES_MAX {
+            if references(&agent) <= self.references_max {
                 return Ok(Agent { waits_until: patience.deadline(), ..agent });
             }
         }
@@ -107,17 +115,19 @@ impl Connector {
 }
 
 impl Slot {
-    /// Returns the last attempt, or a new one if that has failed or its connection is full.
-    fn attempt(&self, target: &Target) -> Attempt {
+    /// Returns the last attempt, or a new one if that has failed, or its connection is full or closed.
+    fn attempt(&self, connector: &Connector) -> Attempt {
         let mut last = lock(&self.0);
         last.take_if(|attempt| match attempt.peek() {
-            Some(Ok(agent)) => references(agent) >= REFERENCES_MAX,
+            Some(Ok(agent)) => {
+                agent.connection.is_closed() || references(agent) >= connector.references_max
+            }
             Some(Err(_)) => true,
             None => false,
         });
 
         let begin = || {
-            let target = target.clone();
+            let target = connector.target.clone();
             async move { target.reach(Patience::Brief).await }.boxed().shared()
         };
         last.get_or_insert_with(begin).clone()

@@ -1,19 +1,20 @@
-//! Errors, worded for their two kinds of readers: users of a command, and Rust programs.
+//! Errors, worded for their two kinds of readers: users of a command, and programs.
 
 use std::{error::Error, sync::Arc};
 use tonic::{Status, metadata::MetadataValue};
 
-/// The metadata key under which an error has its text for Rust programs, if that differs from its message.
+/// The metadata key under which an error has its text for programs, if that differs from its message.
 const FOR_PROGRAM: &str = "roundelay-program-bin";
 
-pub(crate) const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
+/// Follows the error of a time limit, which does not know whether its call was sent.
+pub const MAY_TAKE_EFFECT: &str = "a change that was sent may still take effect";
 
 /// Says why something has failed. It displays the text for commands, which may name their flags.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{for_command}")]
 pub struct Explanation {
     for_command: String,
-    pub(crate) for_program: String,
+    pub for_program: String,
     /// This is no `source`, because commands print all sources, and the text already describes it.
     pub(crate) cause: Option<Arc<dyn Error + Send + Sync>>,
 }

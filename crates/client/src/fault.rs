@@ -70,6 +70,7 @@ struct Details {
     reason: Explanation,
     retry: Retry,
     may_take_effect: bool,
+    has_answered: bool,
 }
 
 /// The error of work that makes calls. The work of a command can also fail for reasons of its own.
@@ -80,7 +81,7 @@ pub trait WorkError: From<CallError> + fmt::Display {
     fn call_mut(&mut self) -> Option<&mut CallError>;
 
     fn fault(&self) -> Option<&Fault> {
-        Some(&self.call()?.0.fault)
+        Some(self.call()?.kind())
     }
 
     fn is_due_to(&self, fault: &Fault) -> bool {
@@ -102,7 +103,13 @@ impl Fault {
     /// Makes an error, whose reason also names the remedy.
     pub fn because(self, reason: impl Into<Explanation>) -> CallError {
         let reason = reason.into();
-        let details = Details { fault: self, reason, retry: Retry::Usual, may_take_effect: false };
+        let details = Details {
+            fault: self,
+            reason,
+            retry: Retry::Usual,
+            may_take_effect: false,
+            has_answered: false,
+        };
         CallError(Box::new(details))
     }
 }
@@ -124,7 +131,7 @@ impl CallError {
         ))
     }
 
-    pub(crate) fn kind(&self) -> &Fault {
+    pub fn kind(&self) -> &Fault {
         &self.0.fault
     }
 
@@ -135,6 +142,11 @@ impl CallError {
     /// Whether the request may take effect despite this error.
     pub fn may_take_effect(&self) -> bool {
         self.0.may_take_effect
+    }
+
+    /// After [`Fault::NoAgent`] or [`Fault::TimedOut`], whether the agent runs, and only could not serve the call.
+    pub fn has_answered(&self) -> bool {
+        self.0.has_answered
     }
 
     /// Whether the agent is away or not ready, so that a later attempt may succeed.
@@ -152,6 +164,11 @@ impl CallError {
     /// Notes that the request may take effect.
     pub(crate) fn uncertain(mut self) -> Self {
         self.0.may_take_effect = true;
+        self
+    }
+
+    pub(crate) fn answered_if(mut self, has_answered: bool) -> Self {
+        self.0.has_answered = has_answered;
         self
     }
 

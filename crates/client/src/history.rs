@@ -1,7 +1,7 @@
 //! Decides whether the ordered messages of an agent continue those that a reader has seen.
 //!
 //! A position is valid in one history only. A new group starts another history, and so does a group that is restored from
-//! a backup. The Python client has a translation of this file, and both run `tests/transcripts/order.json`.
+//! a backup.
 
 use crate::{
     api::{

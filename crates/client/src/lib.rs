@@ -48,7 +48,9 @@ pub use client::{
     write::{Audience, PublishAllBuilder, PublishBuilder, Published, SendBuilder, Sent},
 };
 
-// The agent and the commands use these modules, which may change in any release.
+// The agent, the commands and the Python package use these modules, which may change in any release.
+#[doc(hidden)]
+pub use client::binding;
 #[doc(hidden)]
 pub mod address;
 #[doc(hidden)]
@@ -66,9 +68,13 @@ pub mod description;
 #[doc(hidden)]
 pub mod doubt;
 #[doc(hidden)]
+pub mod enclosing;
+#[doc(hidden)]
 pub mod explanation;
 #[doc(hidden)]
 pub mod fault;
+#[doc(hidden)]
+pub mod forks;
 #[doc(hidden)]
 pub mod history;
 #[doc(hidden)]

@@ -3,7 +3,6 @@
 pub use crate::{
     retry::{Policy, Retry},
     target::{Patience, RESTART_MAX, Target},
-    under_lock::{FENCE, GRANTS, grants_with, runs_under_lock},
 };
 
 use crate::{
@@ -14,9 +13,10 @@ use crate::{
     fault::{CallError, CallResult, Fault, WorkError},
     retry::{Attempt, Outage, Verdict},
 };
+use futures_util::TryFutureExt as _;
 use std::{fmt, future::pending, mem, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 /// The time beyond a limit that the agent enforces itself, for its answer.
 pub const ANSWER_MARGIN: Duration = Duration::from_secs(3);
@@ -140,9 +140,15 @@ impl Link {
         &mut self,
         work: impl AsyncFnOnce(&mut Self) -> CallResult<T> + Clone,
     ) -> CallResult<T> {
+        // A single attempt of a program leaves no time to ask for the cause, so its own error has to name that.
+        let is_single_attempt = self.connector.is_shared() && !self.patience.has_time();
+
         match self.repeat(Policy::Slow, work).await {
+            Err(error) if is_single_attempt && error.is_due_to(&Fault::Postponed) => {
+                Err(Fault::TimedOut.because(error.reason().clone()).answered_if(true))
+            }
             Err(error) if error.is_due_to(&Fault::Postponed) && !self.patience.has_time() => {
-                Err(Fault::TimedOut.because("no answer within the time limit"))
+                Err(Fault::TimedOut.because("no answer within the time limit").answered_if(true))
             }
             ended => ended,
         }
@@ -257,21 +263,36 @@ impl Link {
         if self.agent.last_answer.is_recent() {
             self.has_answered = true;
         } else {
-            self.local_status().await?;
+            self.shared_status().await?;
         }
         Ok(())
     }
 
-    /// Reads the status. A brief patience does not wait for an agent that is frozen from the start.
+    /// Like [`Self::local_status`], but the calls of a burst share one question.
+    pub(crate) async fn shared_status(&mut self) -> CallResult<v1::StatusResponse> {
+        let question = self.agent.last_answer.question(&self.agent.calls);
+        self.await_status(question).await
+    }
+
     pub(crate) async fn greet(
         &mut self,
         request: v1::StatusRequest,
     ) -> CallResult<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
-        let answer = self.agent.promptly(calls.status(request)).await;
+        self.await_status(calls.status(request).map_ok(Response::into_inner)).await
+    }
 
+    /// A command with a brief patience does not wait for an agent that is frozen from the start. A program does, because
+    /// this is rarely its first call.
+    async fn await_status(
+        &mut self,
+        question: impl Future<Output = Result<v1::StatusResponse, Status>>,
+    ) -> CallResult<v1::StatusResponse> {
+        let answer = self.agent.promptly(question).await;
+
+        let is_first_call = !self.has_answered && !self.connector.is_shared();
         let answer = match answer {
-            Err(silent) if self.patience.needs_running_agent() && !self.has_answered => {
+            Err(silent) if self.patience.needs_running_agent() && is_first_call => {
                 return Err(silent.with_retry(Retry::Never));
             }
             answer => answer?,
@@ -283,7 +304,7 @@ impl Link {
             self.connector.retire(&self.agent);
             Box::pin(self.connector.reach(self.patience)).await?;
         }
-        Ok(self.check(answer)?.into_inner())
+        self.check(answer)
     }
 
     /// Converts the error of a call that is safe to repeat.

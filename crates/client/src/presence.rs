@@ -4,15 +4,17 @@
 //! last of them ends, and any user can look for it. Other systems have no such names. The keeper of `roundelay lock` has
 //! a second socket, which the command does not inherit.
 
+use crate::forks::Private;
+use rustix::{
+    io::Errno,
+    net::{SendFlags, SocketAddrUnix, bind, sendto},
+};
 use std::{
     fs, io,
     net::Shutdown,
     os::{
         fd::{AsFd, BorrowedFd},
-        unix::{
-            fs::MetadataExt as _,
-            net::{SocketAddr, UnixDatagram},
-        },
+        unix::{fs::MetadataExt as _, net::UnixDatagram},
     },
 };
 
@@ -25,7 +27,7 @@ const KEEPER: &str = "keeper";
 
 /// A socket of one request.
 #[derive(Debug)]
-pub struct Presence(UnixDatagram);
+pub struct Presence(Private<UnixDatagram>);
 
 impl Presence {
     /// Creates the socket. Where that cannot have a name, no agent finds it.
@@ -63,20 +65,22 @@ impl Presence {
     }
 
     fn bind(kind: &str, request: u64) -> io::Result<Self> {
-        let named = address(kind, request).and_then(|address| UnixDatagram::bind_addr(&address));
-        named.or_else(|_| UnixDatagram::unbound()).map(Self)
+        let socket = Private::open(UnixDatagram::unbound)?;
+        if let Ok(address) = address(kind, request) {
+            let _ = bind(&*socket, &address);
+        }
+        Ok(Self(socket))
     }
 
     fn is_bound(kind: &str, request: u64) -> io::Result<bool> {
         let probe = UnixDatagram::unbound()?;
         probe.set_nonblocking(true)?;
 
-        let Err(error) = probe.send_to_addr(&[], &address(kind, request)?) else { return Ok(true) };
-        match error.kind() {
+        match sendto(&probe, &[], SendFlags::empty(), &address(kind, request)?) {
             // Nobody reads the probes.
-            io::ErrorKind::WouldBlock => Ok(true),
-            io::ErrorKind::ConnectionRefused | io::ErrorKind::BrokenPipe => Ok(false),
-            _ => Err(error),
+            Ok(_) | Err(Errno::AGAIN) => Ok(true),
+            Err(Errno::CONNREFUSED | Errno::PIPE) => Ok(false),
+            Err(error) => Err(error.into()),
         }
     }
 }
@@ -98,15 +102,14 @@ pub fn mark(request: u64, fence: u64) -> String {
 }
 
 #[cfg(target_os = "linux")]
-fn address(kind: &str, request: u64) -> io::Result<SocketAddr> {
-    use std::os::linux::net::SocketAddrExt as _;
-
+fn address(kind: &str, request: u64) -> io::Result<SocketAddrUnix> {
     let namespace = roundelay::host::process::namespace();
-    SocketAddr::from_abstract_name(format!("{namespace}-{kind}-{request:016x}"))
+    let name = format!("{namespace}-{kind}-{request:016x}");
+    Ok(SocketAddrUnix::new_abstract_name(name.as_bytes())?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn address(_: &str, _: u64) -> io::Result<SocketAddr> {
+fn address(_: &str, _: u64) -> io::Result<SocketAddrUnix> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -42,9 +42,15 @@ impl Series {
         if self.in_doubt() == 0 {
             let keeps_ids = !self.is_ordered || status.features.is_some_and(|it| it.send_ids);
             let attempt = v1::Repetition { count: 0, group: status.group, after: status.position };
-            self.attempt = keeps_ids.then_some(attempt);
+            // An agent that stops or starts has no group. The message would still follow an earlier end of the order.
+            self.attempt = keeps_ids.then_some(attempt).or(self.attempt);
             self.began_ms = wall_ms();
         }
+    }
+
+    /// Whether the attempt needs a status from after its start. Only that shows that a named message was sent before.
+    pub(crate) fn needs_own_status(&self) -> bool {
+        self.is_ordered && (self.is_named || self.in_doubt() > 0)
     }
 
     /// Whether a later status may let the client repeat messages, such as one from after the agent has joined.
@@ -134,6 +140,17 @@ mod tests {
 
         series.on_answers(&[46, 91, 92]);
         assert_eq!(series.id().repetition, None);
+    }
+
+    #[test]
+    fn status_from_before_a_restart_describes_a_later_attempt() {
+        let mut series = Series::new(None, true);
+        series.prepare(&status(true, 40));
+        assert!(!series.on_failure(&unavailable("leaving"), 1));
+
+        series.prepare(&status(false, 0));
+        assert!(series.on_failure(&Status::unavailable("connection reset"), 1));
+        assert_eq!(series.id().repetition, Some(v1::Repetition { count: 1, group: 7, after: 40 }));
     }
 
     #[test]

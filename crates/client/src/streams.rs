@@ -2,6 +2,7 @@
 //!
 //! A source reads batches from the agent. Their consumer saves its progress in a [`Place`].
 
+mod inbox;
 mod journal;
 pub mod ledger;
 pub mod order;
@@ -11,7 +12,8 @@ mod predecessor;
 mod progress;
 pub mod rumors;
 
-pub use place::{Place, Update, subscription_name};
+pub use inbox::{Inbox, Progress, Ticket};
+pub use place::{Durability, Place, Update, subscription_name};
 pub use position::Position;
 
 use crate::{
@@ -45,8 +47,8 @@ pub enum Item {
 /// An item that is no message.
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// Published messages are missing. The text says which.
-    MissedRumors(Explanation),
+    /// At most this many published messages are missing. The text says which.
+    MissedRumors(u64, Explanation),
     /// Ordered messages are missing.
     Gap(Kind),
     /// Another history begins, at position 1.
@@ -75,7 +77,7 @@ impl Item {
 
 /// The error for a reader whose end the agent cannot reach any more. The rest would look complete.
 fn unreachable_end(reason: &str) -> CallError {
-    Fault::NoAgent.because(reason).with_retry(Retry::Never)
+    Fault::NoAgent.because(reason).with_retry(Retry::Never).answered_if(true)
 }
 
 /// Waits for the agent. Only a stream with an end gives up a frozen one, because thousands of others may be idle.

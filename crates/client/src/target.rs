@@ -1,6 +1,8 @@
 //! The agent that a client uses, and how long the client waits for it.
 
-use crate::{Credentials, connection::Agent, fault::CallResult, under_lock::runs_under_lock};
+use crate::{
+    Credentials, connection::Agent, enclosing::runs_under_lock, fault::CallResult, settings,
+};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -32,6 +34,19 @@ pub enum Patience {
 }
 
 impl Target {
+    /// Finds the agent of a program in the settings.
+    pub fn of_program() -> Result<Self, String> {
+        let named = settings::agent()?;
+        let is_default = named.is_none();
+        let address = named.unwrap_or_else(|| settings::DEFAULT_ADDRESS.into());
+        Ok(Self { address, is_default, credentials: None })
+    }
+
+    /// The agent at an address that a program has chosen.
+    pub fn at(address: String) -> Self {
+        Self { address, is_default: false, credentials: None }
+    }
+
     /// Makes one attempt to connect.
     pub async fn reach(&self, patience: Patience) -> CallResult<Agent> {
         let mut agent = Agent::reach_target(self).await?;

@@ -3,23 +3,16 @@
 use crate::{
     api::v1,
     boot,
+    enclosing::Enclosing,
     fault::{CallError, CallResult},
 };
 use std::{
     collections::BTreeMap,
-    env,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
-
-/// The environment variable that tells a command which lock it runs under.
-pub const LOCK: &str = "ROUNDELAY_LOCK";
-/// The environment variable with the fencing token of that lock.
-pub const FENCE: &str = "ROUNDELAY_FENCE";
-/// The environment variable with the grants of all enclosing commands, one per line, outermost first.
-pub const GRANTS: &str = "ROUNDELAY_GRANTS";
 
 const DAMAGED: &str = "$ROUNDELAY_GRANTS is damaged, so the agent cannot check the lock; pass that variable on \
                        unchanged, or unset $ROUNDELAY_LOCK if this process needs no lock";
@@ -41,11 +34,11 @@ pub(crate) struct Grant {
 }
 
 impl UnderLock {
-    /// Describes a change that begins now, under the inherited grants and these ones, which are sorted by age.
+    /// Describes the change of the caller, under the inherited grants and these ones, which are sorted by age.
     pub(crate) fn begin(own: impl IntoIterator<Item = Arc<Grant>>) -> Self {
-        let began_ns = boot::nanos(boot::now());
-        let inherited: Option<Vec<_>> =
-            inherited().lines().filter(|it| !it.is_empty()).map(parse).collect();
+        let enclosing = Enclosing::current();
+        let began_ns = boot::nanos(enclosing.time);
+        let inherited = enclosing.grants();
         let is_damaged = inherited.is_none();
         let inherited = inherited.into_iter().flatten().map(Grant::new);
 
@@ -82,29 +75,4 @@ impl Grant {
     pub(crate) fn note_release(&self) {
         self.is_released.store(true, Ordering::Release);
     }
-}
-
-/// Whether this process was started by `roundelay lock`, directly or not.
-pub fn runs_under_lock() -> bool {
-    env::var_os(LOCK).is_some_and(|lock| !lock.is_empty())
-}
-
-/// Returns the value of [`GRANTS`] for a command that this process runs under a further grant.
-pub fn grants_with(grant: v1::Grant) -> String {
-    let v1::Grant { agent, lock, fence } = grant;
-    let own = format!("{agent:016x} {fence} {lock}");
-    inherited().lines().chain([own.as_str()]).flat_map(|line| [line, "\n"]).collect()
-}
-
-fn inherited() -> String {
-    let lines = env::var_os(GRANTS).filter(|_| runs_under_lock());
-    lines.unwrap_or_default().to_string_lossy().into_owned()
-}
-
-fn parse(line: &str) -> Option<v1::Grant> {
-    let (agent, rest) = line.split_once(' ')?;
-    let (fence, lock) = rest.split_once(' ')?;
-
-    let agent = u64::from_str_radix(agent, 16).ok()?;
-    Some(v1::Grant { agent, lock: lock.into(), fence: fence.parse().ok()? })
 }

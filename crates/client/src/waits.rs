@@ -1,7 +1,5 @@
 //! Says what a call waits for, while it waits and when its time is over (`docs/scripts.md`).
 
-pub use crate::under_lock::LOCK;
-
 use crate::{
     api::{
         obstacle::{missing, obstacle, unconfirmed},
@@ -12,23 +10,22 @@ use crate::{
     connection::Agent,
     connector::Connector,
     doubt::doubt_of,
+    enclosing::runs_under_lock,
     explanation::{Explanation, MAY_TAKE_EFFECT},
     fault::{CallError, Fault, WorkError},
     link::Patience,
     text::first_names,
-    under_lock::runs_under_lock,
 };
 use std::{
     convert::Infallible,
-    env,
     future::pending,
-    sync::{Mutex, PoisonError},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::time::{sleep, timeout};
-
-/// The environment variable with the locks of all enclosing commands, one per line.
-pub const LOCKS: &str = "ROUNDELAY_LOCKS";
 
 /// A call asks for the cause of its wait this long before its limit, so that the question does not extend the limit.
 const CAUSE_TIME: Duration = Duration::from_millis(500);
@@ -83,6 +80,8 @@ pub struct Wait {
     awaited: Awaited,
     /// The last cause that the user has been told.
     told: Mutex<String>,
+    /// Whether the agent has answered the question shortly before the limit.
+    has_answered: AtomicBool,
 }
 
 impl Awaited {
@@ -100,7 +99,7 @@ impl Awaited {
             _ => return None,
         };
 
-        let option = Explanation::either("--local", "`Client::local`");
+        let option = Explanation::either("--local", "a local call");
         Some(option.map(|option| format!("{option} needs no majority, and {effect}")))
     }
 
@@ -119,7 +118,12 @@ impl Awaited {
 
 impl Wait {
     pub fn new(connector: impl Into<Connector>, awaited: Awaited) -> Self {
-        Self { connector: connector.into(), awaited, told: Mutex::default() }
+        Self {
+            connector: connector.into(),
+            awaited,
+            told: Mutex::default(),
+            has_answered: AtomicBool::new(false),
+        }
     }
 
     /// Fails if `work` exceeds the time limit, if there is one.
@@ -134,7 +138,7 @@ impl Wait {
         let mut error = match ended {
             Some(Ok(answer)) => return Ok(answer),
             Some(Err(error)) => error,
-            None => self.timed_out(limit).into(),
+            None => self.timed_out(limit).answered_if(self.has_answered()).into(),
         };
         // A pipe notices the limit itself, so that it can name its lines.
         if let Some((call, cause)) = error.call_mut().zip(cause)
@@ -153,6 +157,11 @@ impl Wait {
     ) -> Result<T, Option<String>> {
         let (ended, cause) = self.race(limit, work).await;
         ended.ok_or(cause)
+    }
+
+    /// After the limit, whether the agent was running.
+    pub(crate) fn has_answered(&self) -> bool {
+        self.has_answered.load(Ordering::Relaxed)
     }
 
     /// Runs `work` until the limit. Shortly before that, it asks for the cause of the wait.
@@ -176,6 +185,7 @@ impl Wait {
             cause = None;
 
             if let Some((agent, status)) = answer {
+                self.has_answered.store(true, Ordering::Relaxed);
                 let is_long = true;
                 cause = Box::pin(self.cause(&agent, status, is_long)).await;
             }
@@ -285,11 +295,6 @@ impl Wait {
         // Only programs share connections.
         if self.connector.is_shared() { text.for_program } else { text.to_string() }
     }
-}
-
-/// Whether a command that has started this process holds this lock.
-pub fn is_enclosing_lock(name: &str) -> bool {
-    [LOCK, LOCKS].into_iter().flat_map(env::var).any(|locks| locks.lines().any(|it| it == name))
 }
 
 fn no_answer(members: &[&str]) -> Option<String> {

@@ -37,6 +37,8 @@ use tonic::Status;
 
 const LATE_CONFLICT: &str = "the condition no longer holds, perhaps because an earlier attempt has taken effect; read \
                              the value";
+const LATE_LOSS: &str =
+    "a lock was lost, but an earlier attempt may have taken effect; read the value";
 
 /// The destination of a message.
 #[derive(Clone, Debug)]
@@ -145,7 +147,7 @@ impl Channel {
         }
     }
 
-    fn changes_value(&self) -> bool {
+    pub(crate) fn changes_value(&self) -> bool {
         matches!(self, Self::Topic { retention: Retention::Retain | Retention::Remove, .. })
     }
 
@@ -200,9 +202,12 @@ impl Writer {
             return error;
         }
 
-        // The caller would conclude from a conflict that nothing has changed.
-        let is_conflict = matches!(error.fault(), Some(Fault::Conflict(_)));
-        let error = if is_conflict { Fault::Other.because(LATE_CONFLICT).into() } else { error };
+        // The caller would conclude from these errors that nothing has changed.
+        let error = match error.fault() {
+            Some(Fault::Conflict(_)) => Fault::Other.because(LATE_CONFLICT).into(),
+            Some(Fault::LockLost) => Fault::LockLost.because(LATE_LOSS).into(),
+            _ => error,
+        };
         error.after("the outcome is unknown".into())
     }
 
@@ -235,11 +240,13 @@ impl Writer {
     /// Learns whether the agent can recognize a repetition. This also finds a connection that has ended, on which a
     /// write would have an unknown outcome.
     async fn prepare(&self, link: &mut Link) -> CallResult<()> {
-        let status = if matches!(self.channel, Channel::Order) {
-            link.local_status().await?
-        } else {
+        let status = if !matches!(self.channel, Channel::Order) {
             link.check_running().await?;
             v1::StatusResponse::default()
+        } else if self.series().needs_own_status() {
+            link.local_status().await?
+        } else {
+            link.shared_status().await?
         };
 
         self.series().prepare(&status);

@@ -49,10 +49,10 @@ from ._errors import (
 )
 from ._group import Member
 from ._holds import Hold, Holder
-from ._io.protocol import VERSION
 from ._jobs import Job, NotDue, Run
 from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
+from ._native import VERSION
 
 __version__ = VERSION
 

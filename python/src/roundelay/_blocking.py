@@ -2,30 +2,27 @@
 
 import os
 import threading
-import weakref
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 
-from . import _api, _group, _holds, _values, _writes
-from ._arguments import check_callback
-from ._calls import Deadline
+from . import _calls, _feed, _writes
+from ._arguments import Address, check_callback, to_seconds
 from ._errors import LockLost, StreamClosed
+from ._feed import Feed, T
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import GreenletInterrupter, Interrupter, protected
 from ._interrupt_thread import ThreadInterrupter, is_worker, shielded
 from ._io import threads
-from ._io.runners import run
+from ._io.bells import this_process
+from ._io.waits import block
 from ._jobs import Job, Run
 from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
-from ._session import Session
-from ._streams.feed import Feed
-from ._streams.inbox import T
-from ._streams.order import Order
-from ._streams.place import naming
-from ._streams.rumors import Rumors, Topics
+from ._session import RELEASE_CHECK, Session
+from ._tasks import run
 from ._versions import ChangeOptions, IfVersion
 from ._writes import Audience, WriteOptions
 
@@ -48,7 +45,7 @@ def lock(
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> AbstractContextManager[Lock]:
     """Holds a lock during a `with` block. Locks are not reentrant.
 
@@ -105,59 +102,59 @@ def acquire(
     shared: bool = False,
     permits: int | None = None,
     note: str | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Hold:
     """Acquires a lock as a detached hold, which outlives this process and expires after `ttl` seconds.
 
     Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
     those of `lock`.
     """
-    return run(_holds.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
+    return run(_calls.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
 
 
-def renew(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> Hold:
+def renew(name: str, hold: str, *, timeout: float | None = None, agent: Address | None = None) -> Hold:
     """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
-    return run(_holds.renew(name, hold, timeout, agent))
+    return run(_calls.renew(name, hold, timeout, agent))
 
 
-def release(name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+def release(name: str, hold: str, *, timeout: float | None = None, agent: Address | None = None) -> None:
     """Releases the detached hold with this id. Raises `NotHeld` if it had ended before this call."""
-    run(_holds.release(name, hold, timeout, agent))
+    run(_calls.release(name, hold, timeout, agent))
 
 
 def break_lock(
-    name: str, *, by: str | None = None, timeout: float | None = None, agent: _api.Address | None = None
+    name: str, *, by: str | None = None, timeout: float | None = None, agent: Address | None = None
 ) -> list[Holder]:
     """Tells all holders of a lock to stop, and returns them. They learn `by`, by default the user's name.
 
     The lock is free once they have released it, or once their deadlines have passed.
     """
-    return run(_holds.break_lock(name, by, timeout, agent))
+    return run(_calls.break_lock(name, by, timeout, agent))
 
 
-def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
+def jobs(*, timeout: float | None = None, agent: Address | None = None) -> list[Job]:
     """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
-    return run(_group.jobs(timeout, agent))
+    return run(_calls.jobs(timeout, agent))
 
 
-def history(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> list[Run]:
+def history(job: str, *, timeout: float | None = None, agent: Address | None = None) -> list[Run]:
     """Returns the last 20 runs of a job, oldest first. Raises `Refused` if there is no such job."""
-    return run(_group.history(job, timeout, agent))
+    return run(_calls.history(job, timeout, agent))
 
 
-def pause(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+def pause(job: str, *, timeout: float | None = None, agent: Address | None = None) -> None:
     """Makes all machines skip a job until `resume`. A run that has begun goes on."""
-    run(_group.set_paused(job, True, timeout, agent))
+    run(_calls.set_paused(job, True, timeout, agent))
 
 
-def resume(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+def resume(job: str, *, timeout: float | None = None, agent: Address | None = None) -> None:
     """Ends the pause of a job. The next call runs it, if it is due."""
-    run(_group.set_paused(job, False, timeout, agent))
+    run(_calls.set_paused(job, False, timeout, agent))
 
 
-def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:
+def members(*, timeout: float | None = None, agent: Address | None = None) -> list[Member]:
     """Returns the nodes that the agent knows. Raises `Unavailable` if it has not found its group."""
-    return run(_group.members(timeout, agent))
+    return run(_calls.members(timeout, agent))
 
 
 def publish(
@@ -171,7 +168,7 @@ def publish(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent.
 
@@ -195,7 +192,7 @@ def publish_all(
     *,
     id: str | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> None:
     """Publishes many messages in their order, without a wait for another agent after each of them.
 
@@ -207,13 +204,13 @@ def publish_all(
 
 
 def get(
-    topic: str, *, local: bool = False, timeout: float | None = None, agent: _api.Address | None = None
+    topic: str, *, local: bool = False, timeout: float | None = None, agent: Address | None = None
 ) -> Rumor | None:
     """Returns the current value of a topic, or None. Raises `Unavailable` without a majority.
 
     With `local`, the agent answers alone. That needs no majority, but the value may be old.
     """
-    return run(_values.get(topic, local, timeout, agent))
+    return run(_writes.get(topic, local, timeout, agent))
 
 
 def values(
@@ -221,10 +218,10 @@ def values(
     *,
     local: bool = False,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> list[Rumor]:
     """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
-    return run(_values.read(pattern, True, local, timeout, agent))
+    return run(_writes.values(pattern, local, timeout, agent))
 
 
 def set(
@@ -237,7 +234,7 @@ def set(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Sets the value of a topic, and returns once the members have saved it. It must not be empty.
 
@@ -260,7 +257,7 @@ def remove(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Removes the value of a topic on every machine. `set` explains the options."""
     change = ChangeOptions(local, if_version)
@@ -278,7 +275,7 @@ def subscribe(
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the current values of the topics, and then the messages that arrive from now on.
 
@@ -292,8 +289,7 @@ def subscribe(
         state_dir: The directory in which a named subscription keeps its place.
         timeout: Seconds to wait for the agent at the start. `Stream.get` limits the wait for a message.
     """
-    source = Rumors(Topics(topic, exact), fifo, last, since, once, timeout)
-    return Stream(Feed(source, naming(name, state_dir), timeout, agent))
+    return Stream(_feed.rumors(topic, exact, fifo, once, last, since, name, state_dir, timeout, agent))
 
 
 def send(
@@ -301,7 +297,7 @@ def send(
     *,
     id: str | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Sends a totally ordered message, and returns its position once a majority of the members has it.
 
@@ -317,7 +313,7 @@ def deliveries(
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> "Stream[Message]":
     """Returns the ordered messages from position `start` on, or from now on.
 
@@ -326,7 +322,7 @@ def deliveries(
     With `once`, the stream begins at position 1 by default, and ends after the messages that the agent has
     now. The other options are those of `subscribe`.
     """
-    return Stream(Feed(Order(start, once, timeout), naming(name, state_dir), timeout, agent))
+    return Stream(_feed.deliveries(start, once, name, state_dir, timeout, agent))
 
 
 class Stream(Iterator[T]):
@@ -338,13 +334,10 @@ class Stream(Iterator[T]):
 
     def __init__(self, feed: Feed[T]) -> None:
         self._feed = feed
-        # The application may drop a stream without closing it, as after a `break`.
-        self._finalizer = weakref.finalize(self, feed.close)
-        self._finalizer.atexit = False
 
         try:
-            feed.inbox.block(feed.inbox.is_open, feed.opening.left())
-            feed.check_opened()
+            while not feed.has_begun():
+                block(feed.task, feed.has_news_of_start)
         except BaseException:
             self._close(is_finished=False)
             raise
@@ -354,14 +347,14 @@ class Stream(Iterator[T]):
 
         The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
         """
-        self._feed.check_process()
-        inbox = self._feed.inbox
-        deadline = Deadline(timeout)
+        feed = self._feed
+        reader = threading.current_thread() if feed.is_named else None
+        seconds = to_seconds("timeout", timeout)
+        end = None if seconds is None else time.monotonic() + seconds
 
-        while (message := inbox.take(threading.current_thread())) is None:
-            self._feed.worker.check_awaitable()
-            if not inbox.block(inbox.is_readable, deadline.left()):
-                raise self._feed.timed_out()
+        while (message := feed.take(reader)) is None:
+            if not block(feed.task, feed.has_news, None if end is None else end - time.monotonic()):
+                raise feed.timed_out()
         return message
 
     def __next__(self) -> T:
@@ -382,14 +375,11 @@ class Stream(Iterator[T]):
         self._close(is_finished=not any(_))
 
     def _close(self, is_finished: bool) -> None:
-        self._feed.close(threading.current_thread() if is_finished else None)
-        # A finalizer would swallow the exception of a signal handler that happens to run in it.
-        self._finalizer.detach()
-
-        if self._feed.is_releasing():
-            self._feed.inbox.block(self._feed.is_released)
-        if is_finished:
-            self._feed.check_saved()
+        feed = self._feed
+        if feed.close(threading.current_thread() if is_finished else None):
+            block(feed.task, feed.task.is_done)
+            if is_finished:
+                feed.check_saved()
 
 
 class _LockContextManager:
@@ -404,9 +394,10 @@ class _LockContextManager:
         session.check_unused()
 
         try:
+            this_process().thread("locks").start()
             session.request()
             while (held := session.poll()) is None:
-                session.block(session.has_news)
+                block(session.task, session.has_news)
             # A signal handler, a log handler or another greenlet may have run since the grant.
             held.check()
             self._watch()
@@ -426,7 +417,8 @@ class _LockContextManager:
             self.interrupter.arm()
 
         self._callback = threads.Callback(self._on_lost or self.interrupter.fire)
-        self._session.watch(self._callback)
+        self._session.enter_block()
+        self._session.watch(this_process().thread("locks"), self._callback)
 
     @protected
     def _unwatch(self) -> None:
@@ -445,8 +437,9 @@ class _LockContextManager:
                 return
 
             session.finish(error)
-            if session.is_awaitable():
-                session.block(session.is_closed)
+            while not block(session.task, session.task.is_done, RELEASE_CHECK):
+                if not session.may_await_release():
+                    break
         except BaseException:
             self._unwatch()
             session.close()

@@ -6,28 +6,19 @@ Threads and signal handlers share this state without a mutex, so each change is 
 import asyncio
 import mmap
 import os
-import re
 import threading
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from . import _lock
 from ._lock import Lock
-
-
-class Grant(NamedTuple):
-    agent: int
-    lock: str
-    fence: int
 
 
 class Block:
     """The `with` block of a lock. The thread or task that runs the block creates this."""
 
     def __init__(self, lock: Lock) -> None:
-        self.grant = Grant(lock._agent, lock.name, lock.fence)
+        self.grant = (lock._agent, lock.name, lock.fence)
         self._lock = lock
         self._process = os.getpid()
         self._owner = _current_owner()
@@ -49,10 +40,11 @@ class Block:
 
         # The lock of a forked child is only a copy, so the child does not know how the block ends.
         if self._process == os.getpid():
-            if self._lock._loss is not None:
+            is_lost = self._lock._error() is not None
+            if is_lost:
                 self._bind_new_threads()
             # Another task cannot change the context of the owner, which has to be free after the block, too.
-            if self._lock._loss is None or _current_owner() != self._owner:
+            if not is_lost or _current_owner() != self._owner:
                 self._is_void[0] = True
 
         _around.set(tuple(block for block in _blocks_around() if block is not self))
@@ -83,26 +75,22 @@ _around: ContextVar[tuple[Block, ...]] = ContextVar("around", default=())
 _outlived: WeakKeyDictionary[threading.Thread, list[Block]] = WeakKeyDictionary()
 
 
-def is_under_lock() -> bool:
-    """Whether this process holds a lock. A lock outlives a restart of its agent, so calls wait for that."""
-    return bool(os.environ.get("ROUNDELAY_LOCK")) or any(block.counts() for block in _open.copy())
+def held_anywhere() -> list[str]:
+    """Returns the locks of this process. A lock outlives a restart of its agent, so reads wait for that."""
+    return [block.grant[1] for block in _open.copy() if block.counts()] if _open else []
 
 
 class Grants:
     """The grants of a change that the calling thread or task begins now."""
 
     def __init__(self) -> None:
-        self._began_ns = round(_lock.now() * 1e9)
-        self._inherited = _inherited_grants()
         self._own = _blocks_around()
         #: A caller without a block of its own may be working for any block.
         self._others = [] if self._own else _blocks_of_process()
 
-    def fields(self) -> dict[str, object]:
-        """Returns the fields of a `RetainRequest`. A new grant of a lock replaces the older ones."""
-        grants = [*self._inherited, *(block.grant for block in (*self._own, *self._others))]
-        latest = {(grant.agent, grant.lock): grant._asdict() for grant in grants}
-        return {"under_lock": bool(latest), "grants": list(latest.values()), "began_ns": self._began_ns}
+    def listed(self) -> list[tuple[int, str, int]]:
+        """Returns the grants, the oldest first."""
+        return [block.grant for block in (*self._own, *self._others)]
 
     def drop_released(self) -> bool:
         """Drops the blocks of other callers that have ended in order. Returns whether there were any."""
@@ -120,25 +108,6 @@ def _blocks_of_process() -> list[Block]:
     open_blocks = [block for block in _open.copy() if block.counts()]
     outlived = _outlived.get(threading.current_thread(), []) if _outlived else []
     return [*(block for block in outlived if block.counts()), *open_blocks]
-
-
-def _inherited_grants() -> list[Grant]:
-    """Returns the grants of each `roundelay lock` around this program, outermost first."""
-    if not os.environ.get("ROUNDELAY_LOCK"):
-        return []
-
-    lines = os.environ.get("ROUNDELAY_GRANTS", "").split("\n")
-    return [_parse_grant(line) for line in lines if line]
-
-
-def _parse_grant(line: str) -> Grant:
-    found = re.fullmatch(r"([0-9a-f]{16}) ([0-9]{1,20}) (.+)", line)
-    if not found or int(found[2]) >= 1 << 64:
-        raise ValueError(
-            "$ROUNDELAY_GRANTS is damaged, so the agent cannot check the lock; pass that variable on "
-            "unchanged, or unset $ROUNDELAY_LOCK if this process needs no lock"
-        )
-    return Grant(int(found[1], 16), found[3], int(found[2]))
 
 
 def _is_in_pool(thread: threading.Thread) -> bool:

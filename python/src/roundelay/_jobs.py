@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from ._api import Proto
+from . import _native
 from ._errors import Refused
 
 
@@ -73,45 +73,44 @@ class NotDue(Refused):
         return f"skipped {self.name}: {run.machine} ran it at {_shown(run.called)}{due}"
 
 
-def to_job(job: Proto, may_be_old: bool) -> Job:
+def to_job(job: "_native._Job", may_be_old: bool) -> Job:
+    name, last, success, running, schedule, timezone, paused, overdue_ms, lock, next_ms, _ = job
     return Job(
-        name=job.name,
-        last=run_in(job, "last", may_be_old),
-        success=run_in(job, "success", may_be_old),
-        running=job.running,
-        schedule=job.schedule or None,
-        timezone=job.timezone or None,
-        paused=job.HasField("paused_ms"),
-        overdue=time_in(job, "overdue_ms"),
+        name=name,
+        last=to_run(last, may_be_old) if last else None,
+        success=to_run(success, may_be_old) if success else None,
+        running=running,
+        schedule=schedule or None,
+        timezone=timezone or None,
+        paused=paused,
+        overdue=to_optional_time(overdue_ms),
         may_be_old=may_be_old,
-        lock=job.lock,
-        next=time_in(job, "next_ms"),
+        lock=lock,
+        next=to_optional_time(next_ms),
     )
 
 
-def run_in(message: Proto, field: str, may_be_old: bool = False) -> Run | None:
-    return to_run(getattr(message, field), may_be_old) if message.HasField(field) else None
-
-
-def to_run(run: Proto, may_be_old: bool = False) -> Run:
+def to_run(run: "_native._Run", may_be_old: bool = False) -> Run:
+    machine, called_ms, every_ms, fence, duration_ms, exit_code = run[:6]
+    next_due_ms, scheduled_ms, out_of_turn, broken, output = run[6:]
     return Run(
-        machine=run.machine,
-        called=_to_time(run.called_ms),
-        every=run.period_ms / 1e3,
-        fence=run.fence,
-        duration=run.duration_ms / 1e3 if run.HasField("duration_ms") else None,
-        exit_code=run.exit_code if run.HasField("exit_code") else None,
-        next_due=time_in(run, "next_due_ms"),
-        scheduled=time_in(run, "scheduled_ms"),
-        out_of_turn=run.out_of_turn,
-        broken=run.broken,
+        machine=machine,
+        called=_to_time(called_ms),
+        every=every_ms / 1e3,
+        fence=fence,
+        duration=None if duration_ms is None else duration_ms / 1e3,
+        exit_code=exit_code,
+        next_due=to_optional_time(next_due_ms),
+        scheduled=to_optional_time(scheduled_ms),
+        out_of_turn=out_of_turn,
+        broken=broken,
         may_be_old=may_be_old,
-        output=run.output if run.HasField("output") else None,
+        output=output,
     )
 
 
-def time_in(message: Proto, field: str) -> datetime | None:
-    return _to_time(getattr(message, field)) if message.HasField(field) else None
+def to_optional_time(milliseconds: int | None) -> datetime | None:
+    return None if milliseconds is None else _to_time(milliseconds)
 
 
 def _to_time(milliseconds: int) -> datetime:

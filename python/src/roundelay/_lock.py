@@ -1,26 +1,16 @@
-"""A lock that was granted, and its deadline."""
+"""A lock that was granted."""
 
 import time
 from datetime import datetime
 
-from . import _api
+from . import _native
 from ._errors import LockLost
 from ._interrupt import protected
-from ._io.steps import Notifier
-from ._jobs import Run, run_in, time_in
+from ._io.threads import Parker
+from ._jobs import Run, to_optional_time, to_run
 
-#: A lock counts as lost when only this share of the lease remains, which leaves time to end the work.
-GRACE = 1 / 5
 #: Seconds to read the renewals that have arrived while this process was paused.
 CATCH_UP = 0.05
-
-#: Wakes the task that watches each lock. The lock itself has only plain fields, so that it can be copied.
-watchers: dict["Lock", Notifier] = {}
-
-
-def now() -> float:
-    """Reads the clock of the agent's deadlines."""
-    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
 class Lock:
@@ -38,24 +28,18 @@ class Lock:
     attempt: int | None
     """The number of this run among those for `scheduled`, from 1."""
 
-    def __init__(self, name: str, granted: _api.Proto, due: _api.Proto | None) -> None:
+    def __init__(self, name: str, grant: "_native._Grant") -> None:
         self.name = name
-        self.fence = granted.fence
-        self.slot = granted.slot if granted.HasField("slot") else None
-        self.previous = run_in(due, "previous") if due else None
-        self.scheduled = time_in(due, "scheduled_ms") if due else None
-        self.attempt = due.attempt if due and due.attempt else None
-        #: Identifies the agent that has granted the lock.
-        self._agent: int = granted.agent
-        #: Releases the lock. It is None while the agent is away.
-        self._ticket: int | None = granted.ticket
-        self._grace: float = max(granted.lease_ms * GRACE, granted.grace_ms) / 1e3
-        self._deadline: float = granted.deadline_ns / 1e9
+        self._agent, self.fence, self.slot, due, self._status = grant
+
+        previous, scheduled_ms, attempt = due or (None, None, None)
+        self.previous = to_run(previous) if previous else None
+        self.scheduled = to_optional_time(scheduled_ms)
+        self.attempt = attempt or None
+
         #: The reasons for a loss, and None for the end of the work. Only the first counts, so threads and
         #: signal handlers need no mutex.
         self._endings: list[str | None] = []
-        #: Whether the agent has yet to learn of a call of `begin_stop`.
-        self._is_stop_due = False
 
     def __repr__(self) -> str:
         return f"Lock({self.name!r}, fence={self.fence})"
@@ -64,9 +48,10 @@ class Lock:
     @protected
     def held(self) -> bool:
         """Whether the lock is neither lost nor released."""
-        if self._is_overdue():
-            Notifier().block(lambda: not self._is_overdue(), CATCH_UP)
-            self._check_deadline()
+        if not self._endings:
+            self._catch_up()
+            if (loss := self._status.check()) is not None:
+                self._endings.append(loss)
         return not self._endings
 
     def check(self) -> None:
@@ -80,30 +65,23 @@ class Lock:
         If the agent stops, too, it waits for the end of the block: for `grace`, or at least two seconds.
         The lock stays held. This method never blocks or raises, and a signal handler may call it.
         """
-        self._is_stop_due = True
-        if watcher := watchers.get(self):
-            watcher.notify()
+        self._status.begin_stop()
 
-    def _can_report_stop(self) -> bool:
-        return self._is_stop_due and self._ticket is not None
+    def _catch_up(self) -> None:
+        if not self._status.is_overdue():
+            return
 
-    def _time_left(self) -> float:
-        return self._deadline - self._grace - now()
+        end = time.monotonic() + CATCH_UP
+        parker = Parker()
+        try:
+            while self._status.is_overdue() and time.monotonic() < end:
+                parker.park(CATCH_UP / 10)
+        finally:
+            parker.close()
 
-    def _is_overdue(self) -> bool:
-        return not self._endings and self._time_left() <= 0
-
-    def _check_deadline(self) -> None:
-        if self._is_overdue():
-            is_away = self._ticket is None
-            self._end(f"the agent did not {'return' if is_away else 'renew it'} in time")
-
-    def _end(self, loss: str | None) -> None:
-        self._endings.append(loss)
-
-    @property
-    def _loss(self) -> str | None:
-        return self._endings[0] if self._endings else None
+    def _end(self) -> None:
+        self._endings.append(None)
 
     def _error(self) -> LockLost | None:
-        return None if self._loss is None else LockLost(f"lost the lock {self.name}: {self._loss}")
+        loss = None if self.held else self._endings[0]
+        return None if loss is None else LockLost(f"lost the lock {self.name}: {loss}")

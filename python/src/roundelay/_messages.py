@@ -3,12 +3,7 @@
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from ._api import Proto
-from ._errors import Refused
-from ._versions import to_version
-
-#: The largest payload, in bytes. The agent does not read a larger request, so it cannot explain the limit.
-PAYLOAD_MAX = 64 << 20
+from . import _native
 
 
 @dataclass(frozen=True)
@@ -75,32 +70,36 @@ class Receipt(int):
         return int, (int(self),)
 
 
-def to_rumor(rumor: Proto, missed: int = 0) -> Rumor:
-    return Rumor(
-        payload=rumor.payload,
-        topic=rumor.topic,
-        origin=rumor.origin,
-        sequence=rumor.sequence,
+def to_rumor(fields: "_native._Rumor") -> Rumor:
+    payload, topic, origin, sequence, missed, time_ms, removed, reset, may_be_old, version = fields
+
+    # The constructor of a frozen class would take most of the time of a stream.
+    rumor = object.__new__(Rumor)
+    rumor.__dict__.update(
+        payload=payload,
+        topic=topic,
+        origin=origin,
+        sequence=sequence,
         missed=missed,
-        time=datetime.fromtimestamp(rumor.time_ms / 1e3, UTC) if rumor.time_ms else None,
-        retained=bool(rumor.version),
-        removed=rumor.removed,
-        reset=rumor.reverted,
-        may_be_old=rumor.may_be_old,
-        version=None if rumor.removed else to_version(rumor.version),
+        time=datetime.fromtimestamp(time_ms / 1e3, UTC) if time_ms else None,
+        retained=version is not None,
+        removed=removed,
+        reset=reset,
+        may_be_old=may_be_old,
+        version=None if removed else version,
     )
+    return rumor
+
+
+def to_receipt(fields: "_native._Receipt") -> Receipt:
+    receipt = Receipt(fields[0])
+    _, receipt.repeated, receipt.keeps_value, receipt.reached, receipt.version = fields
+    return receipt
 
 
 def encode(payload: bytes | str) -> bytes:
     if isinstance(payload, str):
-        payload = payload.encode()
+        return payload.encode()
     if not isinstance(payload, bytes | bytearray | memoryview):
         raise TypeError(f"a payload must be str or bytes, not {type(payload).__name__}; try json.dumps")
-
-    content = bytes(payload)
-    if len(content) > PAYLOAD_MAX:
-        raise Refused(
-            f"the message is too large ({len(content)} bytes); "
-            "publish takes up to 64 MiB, send 16 MiB, and set 1 MiB"
-        )
-    return content
+    return bytes(payload)

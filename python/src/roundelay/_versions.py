@@ -1,44 +1,36 @@
-"""The versions of values, and the conditions that name them."""
+"""The conditions of a change of a value."""
 
 import re
-from dataclasses import dataclass
 from types import EllipsisType
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
-from ._arguments import check_flags
+from ._arguments import check_flag
 
 #: A version, or `...` for no condition. None is no default, because it also stands for a missing value.
 IfVersion: TypeAlias = str | EllipsisType
 
 
-def to_version(version: bytes) -> str | None:
-    return version.hex() or None
-
-
-@dataclass(frozen=True)
-class ChangeOptions:
+class ChangeOptions(NamedTuple):
     """The options that only a change of a value has."""
 
     local: bool = False
     if_version: IfVersion = ...
     if_absent: bool = False
 
-    def __post_init__(self) -> None:
-        check_flags(local=self.local, if_absent=self.if_absent)
-        has_version = self.if_version is not ...
+    def checked(self) -> tuple[bool, str | None, bool]:
+        """Returns the options, with None for no version."""
+        local, version, if_absent = self
+        check_flag("local", local)
+        check_flag("if_absent", if_absent)
+        has_version = version is not ...
         if has_version:
-            _check_version(self.if_version)
+            _check_version(version)
 
-        if has_version and self.if_absent:
+        if has_version and if_absent:
             raise ValueError("if_version and if_absent contradict each other; use one of them")
-        if self.local and (has_version or self.if_absent):
+        if local and (has_version or if_absent):
             raise ValueError("a condition needs a majority of the group; use it without local")
-
-    def fields(self) -> dict[str, object]:
-        """Returns the fields of a `RetainRequest`."""
-        if isinstance(self.if_version, str):
-            return {"if_version": bytes.fromhex(self.if_version)}
-        return {"if_absent": True} if self.if_absent else {"local": self.local}
+        return local, version if isinstance(version, str) else None, if_absent
 
 
 def _check_version(version: object) -> None:

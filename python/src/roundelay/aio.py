@@ -3,31 +3,27 @@
 import asyncio
 import inspect
 import os
-import weakref
+import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
-from contextlib import AbstractAsyncContextManager, suppress
-from functools import partial
-from typing import Any, TypeVar
+from contextlib import AbstractAsyncContextManager
+from contextvars import copy_context
+from typing import Any
 
-from . import _api, _group, _holds, _values, _writes
-from ._arguments import check_callback, check_seconds
-from ._calls import Deadline
+from . import _calls, _feed, _writes
+from ._arguments import Address, check_callback, to_seconds
 from ._errors import LockLost, StreamClosed
+from ._feed import Feed, T
 from ._group import Member
 from ._holds import Hold, Holder
 from ._interrupt import REPEAT
-from ._io import runners
-from ._io.steps import Condition, Notifier, Steps
+from ._io.bells import this_process
+from ._io.waits import until
 from ._jobs import Job, Run
 from ._lock import Lock
 from ._messages import Message, Receipt, Rumor
 from ._request import LockOptions
-from ._session import Session
-from ._streams.feed import Feed
-from ._streams.inbox import T
-from ._streams.order import Order
-from ._streams.place import naming
-from ._streams.rumors import Rumors, Topics
+from ._session import RELEASE_CHECK, Session
+from ._tasks import run_async
 from ._versions import ChangeOptions, IfVersion
 from ._writes import Audience, WriteOptions
 
@@ -54,7 +50,8 @@ __all__ = [
     "values",
 ]
 
-R = TypeVar("R")
+#: Seconds for which a busy stream may keep other tasks, or the cancellation of its reader, from running.
+_TURN_MAX = 0.001
 
 
 def lock(
@@ -75,7 +72,7 @@ def lock(
     now: bool = False,
     grace: float | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
     """Holds a lock during an `async with` block.
 
@@ -115,63 +112,61 @@ async def acquire(
     shared: bool = False,
     permits: int | None = None,
     note: str | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Hold:
     """Acquires a lock as a detached hold, which outlives this process and expires after `ttl` seconds.
 
     Nothing renews the hold or watches it: the work has to end or call `renew` in time. The other options are
     those of `lock`.
     """
-    return await _run(_holds.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
+    return await run_async(_calls.acquire(LockOptions(name, timeout, shared, permits, ttl, note), agent))
 
 
-async def renew(
-    name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
-) -> Hold:
+async def renew(name: str, hold: str, *, timeout: float | None = None, agent: Address | None = None) -> Hold:
     """Lets the hold with this id last for its time to live again. Raises `NotHeld` if it is too late."""
-    return await _run(_holds.renew(name, hold, timeout, agent))
+    return await run_async(_calls.renew(name, hold, timeout, agent))
 
 
 async def release(
-    name: str, hold: str, *, timeout: float | None = None, agent: _api.Address | None = None
+    name: str, hold: str, *, timeout: float | None = None, agent: Address | None = None
 ) -> None:
     """Releases the detached hold with this id. Raises `NotHeld` if it had ended before this call."""
-    await _run(_holds.release(name, hold, timeout, agent))
+    await run_async(_calls.release(name, hold, timeout, agent))
 
 
 async def break_lock(
-    name: str, *, by: str | None = None, timeout: float | None = None, agent: _api.Address | None = None
+    name: str, *, by: str | None = None, timeout: float | None = None, agent: Address | None = None
 ) -> list[Holder]:
     """Tells all holders of a lock to stop, and returns them. They learn `by`, by default the user's name.
 
     The lock is free once they have released it, or once their deadlines have passed.
     """
-    return await _run(_holds.break_lock(name, by, timeout, agent))
+    return await run_async(_calls.break_lock(name, by, timeout, agent))
 
 
-async def jobs(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Job]:
+async def jobs(*, timeout: float | None = None, agent: Address | None = None) -> list[Job]:
     """Returns the jobs of the group. Raises `Unavailable` if the agent cannot know that they are current."""
-    return await _run(_group.jobs(timeout, agent))
+    return await run_async(_calls.jobs(timeout, agent))
 
 
-async def history(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> list[Run]:
+async def history(job: str, *, timeout: float | None = None, agent: Address | None = None) -> list[Run]:
     """Returns the last 20 runs of a job, oldest first. Raises `Refused` if there is no such job."""
-    return await _run(_group.history(job, timeout, agent))
+    return await run_async(_calls.history(job, timeout, agent))
 
 
-async def pause(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+async def pause(job: str, *, timeout: float | None = None, agent: Address | None = None) -> None:
     """Makes all machines skip a job until `resume`. A run that has begun goes on."""
-    await _run(_group.set_paused(job, True, timeout, agent))
+    await run_async(_calls.set_paused(job, True, timeout, agent))
 
 
-async def resume(job: str, *, timeout: float | None = None, agent: _api.Address | None = None) -> None:
+async def resume(job: str, *, timeout: float | None = None, agent: Address | None = None) -> None:
     """Ends the pause of a job. The next call runs it, if it is due."""
-    await _run(_group.set_paused(job, False, timeout, agent))
+    await run_async(_calls.set_paused(job, False, timeout, agent))
 
 
-async def members(*, timeout: float | None = None, agent: _api.Address | None = None) -> list[Member]:
+async def members(*, timeout: float | None = None, agent: Address | None = None) -> list[Member]:
     """Returns the nodes that the agent knows. Raises `Unavailable` if it has not found its group."""
-    return await _run(_group.members(timeout, agent))
+    return await run_async(_calls.members(timeout, agent))
 
 
 async def publish(
@@ -185,11 +180,13 @@ async def publish(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
     change = ChangeOptions(local, if_version, if_absent)
-    return await _run(_writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change))
+    return await run_async(
+        _writes.publish(topic, payload, retain, WriteOptions(id, wait, timeout, agent), change)
+    )
 
 
 async def publish_all(
@@ -198,17 +195,17 @@ async def publish_all(
     *,
     id: str | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> None:
     """Publishes many messages in their order, without a wait for another agent after each of them."""
-    await _run(_writes.publish_all(topic, payloads, WriteOptions(id, None, timeout, agent)))
+    await run_async(_writes.publish_all(topic, payloads, WriteOptions(id, None, timeout, agent)))
 
 
 async def get(
-    topic: str, *, local: bool = False, timeout: float | None = None, agent: _api.Address | None = None
+    topic: str, *, local: bool = False, timeout: float | None = None, agent: Address | None = None
 ) -> Rumor | None:
     """Returns the current value of a topic, or None. Raises `Unavailable` without a majority."""
-    return await _run(_values.get(topic, local, timeout, agent))
+    return await run_async(_writes.get(topic, local, timeout, agent))
 
 
 async def values(
@@ -216,10 +213,10 @@ async def values(
     *,
     local: bool = False,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> list[Rumor]:
     """Like `get`, for all topics that match a pattern. The values are sorted by topic."""
-    return await _run(_values.read(pattern, True, local, timeout, agent))
+    return await run_async(_writes.values(pattern, local, timeout, agent))
 
 
 async def set(
@@ -232,11 +229,11 @@ async def set(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Sets the value of a topic, and returns once the members have saved it. It must not be empty."""
     change = ChangeOptions(local, if_version, if_absent)
-    return await _run(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent), change))
+    return await run_async(_writes.set_value(topic, payload, WriteOptions(id, wait, timeout, agent), change))
 
 
 async def remove(
@@ -247,11 +244,11 @@ async def remove(
     id: str | None = None,
     wait: Audience | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Removes the value of a topic on every machine."""
     change = ChangeOptions(local, if_version)
-    return await _run(_writes.remove(topic, WriteOptions(id, wait, timeout, agent), change))
+    return await run_async(_writes.remove(topic, WriteOptions(id, wait, timeout, agent), change))
 
 
 def subscribe(
@@ -265,11 +262,10 @@ def subscribe(
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the current values of the topics, and the messages that arrive once the stream has begun."""
-    source = Rumors(Topics(topic, exact), fifo, last, since, once, timeout)
-    return _stream(Feed(source, naming(name, state_dir), timeout, agent))
+    return _stream(_feed.rumors(topic, exact, fifo, once, last, since, name, state_dir, timeout, agent))
 
 
 async def send(
@@ -277,10 +273,10 @@ async def send(
     *,
     id: str | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> Receipt:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
-    return await _run(_writes.send(payload, WriteOptions(id, None, timeout, agent)))
+    return await run_async(_writes.send(payload, WriteOptions(id, None, timeout, agent)))
 
 
 def deliveries(
@@ -290,10 +286,10 @@ def deliveries(
     name: str | None = None,
     state_dir: str | os.PathLike[str] | None = None,
     timeout: float | None = None,
-    agent: _api.Address | None = None,
+    agent: Address | None = None,
 ) -> "Stream[Message]":
     """Returns the ordered messages from `start` on, or new ones. A gap raises `MessagesMissed`."""
-    return _stream(Feed(Order(start, once, timeout), naming(name, state_dir), timeout, agent))
+    return _stream(_feed.deliveries(start, once, name, state_dir, timeout, agent))
 
 
 class Stream(AsyncIterator[T]):
@@ -305,19 +301,15 @@ class Stream(AsyncIterator[T]):
 
     def __init__(self, feed: Feed[T]) -> None:
         self._feed = feed
-        self._is_open = False
-        # The application may drop a stream without closing it, as after a `break`.
-        self._finalizer = weakref.finalize(self, feed.close)
-        self._finalizer.atexit = False
+        self._turn_ends = 0.0
 
     def get(self, timeout: float | None = None) -> Coroutine[Any, Any, T]:
         """Returns the next message, or raises `TimeoutError` after this many seconds.
 
         The stream stays usable after a timeout. A stream that has ended raises `StreamClosed`.
         """
-        check_seconds("timeout", timeout)
         # The reader is the calling task, even if `asyncio.wait_for` runs the coroutine in another one.
-        return self._get(asyncio.current_task(), timeout)
+        return self._get(asyncio.current_task(), to_seconds("timeout", timeout))
 
     async def __anext__(self) -> T:
         return await self._next(None)
@@ -328,7 +320,8 @@ class Stream(AsyncIterator[T]):
 
     async def __aenter__(self) -> "Stream[T]":
         try:
-            await self._open(Deadline(None))
+            while not self._feed.has_begun():
+                await until(self._feed.task, self._feed.has_news_of_start)
         except BaseException:
             await self.aclose()
             raise
@@ -338,17 +331,6 @@ class Stream(AsyncIterator[T]):
         # The arguments describe the exception that ends the block, if there is one.
         await self._close(is_finished=not any(_))
 
-    async def _open(self, deadline: Deadline) -> None:
-        """Waits until the stream has begun, but not beyond the deadline of a read."""
-        feed = self._feed
-        feed.check_process()
-        first = deadline if deadline.end < feed.opening.end else feed.opening
-        if not await _wait(feed.inbox, feed.inbox.is_open, first.left()) and first is deadline:
-            raise feed.timed_out()
-
-        feed.check_opened()
-        self._is_open = True
-
     async def _next(self, reader: object) -> T:
         try:
             return await self._get(reader, None)
@@ -356,28 +338,25 @@ class Stream(AsyncIterator[T]):
             raise StopAsyncIteration from None
 
     async def _get(self, reader: object, timeout: float | None) -> T:
-        self._feed.check_process()
-        inbox = self._feed.inbox
-        deadline = Deadline(timeout)
-        if not self._is_open:
-            await self._open(deadline)
+        feed = self._feed
+        now = time.monotonic()
+        end = None if timeout is None else now + timeout
 
-        # A busy stream must not keep other tasks, or the cancellation of this one, from running.
-        await asyncio.sleep(0)
-        while (message := inbox.take(reader)) is None:
-            if not await _wait(inbox, inbox.is_readable, deadline.left()):
-                raise self._feed.timed_out()
+        if now >= self._turn_ends:
+            await asyncio.sleep(0)
+            self._turn_ends = time.monotonic() + _TURN_MAX
+
+        while (message := feed.take(reader)) is None:
+            if not await until(feed.task, feed.has_news, None if end is None else end - time.monotonic()):
+                raise feed.timed_out()
         return message
 
     async def _close(self, is_finished: bool) -> None:
-        self._feed.close(asyncio.current_task() if is_finished else None)
-        # A finalizer would swallow the exception of a signal handler that happens to run in it.
-        self._finalizer.detach()
-
-        if self._feed.is_releasing():
-            await _wait(self._feed.inbox, self._feed.is_released)
-        if is_finished:
-            self._feed.check_saved()
+        feed = self._feed
+        if feed.close(asyncio.current_task() if is_finished else None):
+            await until(feed.task, feed.task.is_done)
+            if is_finished:
+                feed.check_saved()
 
 
 class _NamedStream(Stream[T]):
@@ -403,7 +382,7 @@ class _LockContextManager:
         try:
             self._session.request()
             while (held := self._session.poll()) is None:
-                await _wait(self._session, self._session.has_news)
+                await until(self._session.task, self._session.has_news)
             # The event loop may have been blocked since the grant.
             held.check()
         except BaseException:
@@ -411,7 +390,15 @@ class _LockContextManager:
             raise
         self._task = asyncio.current_task()
         self._cancellations = self._task.cancelling() if self._task else 0
-        self._session.watch(_in_this_loop(self._report))
+
+        loop = asyncio.get_running_loop()
+        self._session.enter_block()
+        context = copy_context()
+
+        def report_soon(loss: LockLost) -> None:
+            loop.call_soon(self._report, loss, context=context)
+
+        self._session.watch(this_process().loop(loop), report_soon)
         return held
 
     def _report(self, loss: LockLost) -> None:
@@ -434,51 +421,11 @@ class _LockContextManager:
             is_own = task is not None and task.uncancel() <= self._cancellations
 
         # The release goes on if this wait is cancelled.
-        if self._session.is_awaitable():
-            await _wait(self._session, self._session.is_closed)
+        while not await until(self._session.task, self._session.task.is_done, RELEASE_CHECK):
+            if not self._session.may_await_release():
+                break
 
         loss = self._session.outcome(error)
         is_cancelled = is_own and isinstance(error, asyncio.CancelledError)
         if loss and (error is None or self._session.has_succeeded() or is_cancelled):
             raise loss from error
-
-
-def _in_this_loop(function: Callable[[R], object]) -> Callable[[R], None]:
-    """Returns a function for other threads that schedules this one."""
-    loop = asyncio.get_running_loop()
-
-    def schedule(argument: R) -> None:
-        with suppress(RuntimeError):  # The loop is closed.
-            loop.call_soon_threadsafe(function, argument)
-
-    return schedule
-
-
-async def _wait(notifier: Notifier, condition: Condition, seconds: float | None = None) -> bool:
-    """Waits until the condition holds. Returns False if the time passes first."""
-    changed = asyncio.Event()
-    wake = partial(_in_this_loop(asyncio.Event.set), changed)
-
-    try:
-        notifier.waiters[wake] = condition
-        async with asyncio.timeout(seconds) as timeout:
-            while not condition():
-                await changed.wait()
-                changed.clear()
-    except TimeoutError:
-        if not timeout.expired():
-            raise
-    finally:
-        notifier.waiters.pop(wake, None)
-    return not timeout.expired()
-
-
-async def _run(steps: Steps[R]) -> R:
-    """Takes the steps of a call in the thread that all tasks share."""
-    call = runners.SharedCall(steps)
-    try:
-        while not call.poll():
-            await _wait(call, call.has_news)
-        return call.result()
-    finally:
-        call.cancel()

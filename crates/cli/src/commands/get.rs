@@ -8,10 +8,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roundelay_client::{
-    api::v1,
-    link::{Patience, runs_under_lock},
-    values,
-    waits::Awaited,
+    api::v1, enclosing::runs_under_lock, link::Patience, values, waits::Awaited,
 };
 use roundelay_program::output::Output;
 use std::{io::IsTerminal as _, process::ExitCode};

@@ -201,7 +201,8 @@ impl<'a> Command<'a> {
         let (sender, batches) = mpsc::channel(read_ahead);
         let read = Box::pin(source.read(link, self.once, saved, path, sender));
 
-        let report = OptionFuture::from(place.as_ref().map(|place| place.report(target, topics)));
+        let report =
+            OptionFuture::from(place.as_ref().map(|place| place.report(target.into(), topics)));
         let mut consumer = Consumer {
             receive,
             output,
@@ -248,6 +249,7 @@ impl<'a> Command<'a> {
             Source::Rumors(args) => subscription(args).subject(),
             Source::Order(_) | Source::Members => order::SUBJECT.into(),
         };
+        let state_dir = state_dir.or_else(roundelay_client::state_dir::default);
         let place = Place::find(&mut link, state_dir, name.clone(), subject).await?;
         if let Some(agent) = &place.predecessor {
             let note = format!("the subscription {name} continues with its progress at {agent}");

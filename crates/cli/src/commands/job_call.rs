@@ -93,10 +93,9 @@ pub(super) async fn variables(
 ) -> Vec<(&'static str, String)> {
     let Some((call, due)) = call.zip(holder.due.as_ref()) else { return Vec::new() };
     let flags = &args.job;
-    let mut time_ms = due.scheduled_ms();
-    let mut attempt = due.attempt;
-    // The client fills in the time of the call if the agent names none.
-    let was_due = time_ms != call.call.time_ms;
+    let was_due = due.scheduled_ms.is_some();
+    let mut time_ms = due.scheduled_ms.unwrap_or(call.call.time_ms);
+    let mut attempt = due.attempt.max(1);
 
     // In the zone of this machine, the time may have another date than on the others.
     let (mut zone, origin) = flags.zone().unwrap_or_else(|_| (Zone::utc(), Origin::Machine));

@@ -11,7 +11,7 @@ use crate::{
 use anyhow::Context as _;
 use roundelay_client::{
     api::v1,
-    calls::set_paused,
+    calls::Pause,
     connection::Agent,
     link::{Link, Patience, Policy, Retry},
     waits::Awaited,
@@ -57,7 +57,10 @@ pub(crate) async fn list(agent: &Agent, name: &str) -> anyhow::Result<Vec<JobLin
 /// Pauses or resumes a job, and returns the effect in words.
 async fn pause_job(link: &mut Link, name: &str, paused: bool) -> anyhow::Result<&'static str> {
     let verb = if paused { "pause" } else { "resume" };
-    set_paused(link, name.into(), paused).await.with_context(|| format!("cannot {verb} {name}"))?;
+    Pause::new(name.into(), paused)
+        .run(link)
+        .await
+        .with_context(|| format!("cannot {verb} {name}"))?;
     Ok(if paused {
         "is paused: all machines skip it until --resume, and a run that has begun goes on"
     } else {

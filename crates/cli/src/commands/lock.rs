@@ -24,9 +24,8 @@ use capture::Capture;
 use held::HeldLock;
 use roundelay_client::{
     api::v1,
-    link::{FENCE, GRANTS, grants_with},
+    enclosing::{FENCE, GRANTS, LOCK, LOCKS, grants_with},
     presence::MARKS,
-    waits::{LOCK, LOCKS},
 };
 use roundelay_program::{args::Format, log};
 use rustix::{

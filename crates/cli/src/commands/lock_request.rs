@@ -17,9 +17,9 @@ use roundelay_client::{
         v1,
     },
     connection::Agent,
+    enclosing::{LOCK, is_enclosing_lock},
     fault::{CallError, Fault, WorkError as _},
     locking::{Options, Request, Waiter},
-    waits::{LOCK, is_enclosing_lock},
 };
 use roundelay_program::{
     args::Format,

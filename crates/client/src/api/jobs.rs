@@ -83,14 +83,19 @@ impl Origin {
 
 /// Returns the time zone for a caller that has no option for it, and where that comes from.
 pub fn default_zone() -> Result<(Zone, Origin), String> {
-    match env::var(ZONE_VARIABLE).ok().filter(|text| !text.is_empty()) {
-        Some(text) => Zone::new(&text)
-            .map(|zone| (zone, Origin::Variable))
-            .map_err(|error| format!("cannot use {ZONE_VARIABLE}: {error}")),
+    match zone_of_variable()? {
+        Some(zone) => Ok((zone, Origin::Variable)),
         None => Zone::local()
             .map(|zone| (zone, Origin::Machine))
             .map_err(|error| format!("cannot use the time zone of this machine: {error}")),
     }
+}
+
+/// Returns the time zone that `$CRON_TZ` names.
+pub fn zone_of_variable() -> Result<Option<Zone>, String> {
+    let text = env::var(ZONE_VARIABLE).ok().filter(|text| !text.is_empty());
+    let zone = text.map(|text| Zone::new(&text)).transpose();
+    zone.map_err(|error| format!("cannot use {ZONE_VARIABLE}: {error}"))
 }
 
 /// Parses the name of a job.

@@ -1,13 +1,13 @@
 //! Warns in the log of a wait that does not end by itself.
 
-use super::guards::Guards;
+use super::{guards::Guards, log::warn};
 use crate::{
-    LOG_TARGET,
     api::obstacle::obstacle,
     calls::{CHECK_BACKOFF, status},
     connection::Agent,
+    enclosing::is_enclosing_lock,
     locking::Waiter,
-    waits::{Wait, is_enclosing_lock},
+    waits::Wait,
     writer::Listener,
 };
 use std::convert::Infallible;
@@ -20,7 +20,7 @@ pub(super) struct LockDelay {
 
 impl Waiter for LockDelay {
     fn on_warning(&self, text: String) {
-        tracing::warn!(target: LOG_TARGET, "{text}");
+        warn(text);
     }
 
     async fn on_delay(&self, agent: &Agent) {
@@ -28,10 +28,10 @@ impl Waiter for LockDelay {
 
         // This is no error: the caller may have passed its guard to another task, which releases it.
         if guards.is_from_this_task(lock) || is_enclosing_lock(lock) {
-            tracing::warn!(target: LOG_TARGET, "the caller already holds the lock {lock}, so this may wait forever");
+            warn(format!("the caller already holds the lock {lock}, so this may wait forever"));
         } else {
             let obstacle = first_obstacle(agent).await;
-            tracing::warn!(target: LOG_TARGET, "waiting for the lock {lock}: {obstacle}");
+            warn(format!("waiting for the lock {lock}: {obstacle}"));
         }
     }
 }
@@ -44,10 +44,7 @@ impl Listener for Wait {
 
 /// Logs each cause for which a message or a call waits.
 pub(super) async fn warn_of(wait: &Wait, subject: &'static str) -> Infallible {
-    let warn = |cause| async move {
-        tracing::warn!(target: LOG_TARGET, "the {subject} is waiting: {cause}");
-    };
-    wait.explain(warn).await
+    wait.explain(|cause| async move { warn(format!("the {subject} is waiting: {cause}")) }).await
 }
 
 /// Waits until the agent has an obstacle. The request itself reports an agent that has failed.

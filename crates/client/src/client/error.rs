@@ -18,7 +18,7 @@ use tonic::Code;
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Error {
-    call: CallError,
+    pub(super) call: CallError,
 }
 
 /// The kind of an [`Error`].
@@ -35,7 +35,7 @@ pub enum ErrorKind {
     Busy,
     /// The lock is lost, so another client may hold it.
     Lost,
-    /// A message, the result of a job, or a change of a value or a lock may take effect. After any other kind, a message
+    /// A message, the result of a job, or a change of a value, a lock or a job may take effect. After any other kind, a message
     /// was not sent, and a value is unchanged.
     UnknownOutcome,
     /// Any other failure, such as a full disk or a limit of the group.

@@ -1,6 +1,6 @@
 //! Detached locks, which need no running process, and the breaking of locks.
 
-use super::{log, non_empty};
+use super::non_empty;
 use crate::{
     Client, Error, LockBuilder,
     api::{user_name, v1},
@@ -148,7 +148,7 @@ async fn change<T>(
     work: impl for<'a> FnOnce(&'a mut LockChange, &'a mut Link) -> BoxFuture<'a, CallResult<T>>,
 ) -> Result<T, Error> {
     let mut change = LockChange::default();
-    let link = Link::when_running(client.locks.clone(), Patience::within(client.timeout), log);
+    let link = client.link_over(client.locks.clone(), Patience::within(client.timeout));
     let call = async { work(&mut change, &mut link.await?).await };
 
     match client.wait_for(Awaited::Change, Box::pin(call)).await {

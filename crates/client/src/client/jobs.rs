@@ -1,10 +1,10 @@
 //! Jobs and their runs.
 
-use super::{millis, non_empty};
+use super::{log::warn, millis, non_empty};
 use crate::{
     Error, Guard, LockBuilder,
     api::{jobs::default_zone, readiness::Subject, v1},
-    calls::ask,
+    calls::repeatable,
     doubt::{NOT_CONFIRMED, doubt_of, is_up_to_date, refusal, settle},
     fault::{CallError, CallResult, Fault},
     link::{Link, Policy, Retry},
@@ -180,7 +180,7 @@ impl JobBuilder {
         }
 
         self.lock.message.job = Some(self.job);
-        let error = match self.lock.acquire().await {
+        let error = match async { self.lock.begin()?.await }.await {
             Ok(guard) => return Ok(Turn::Due(guard)),
             Err(error) => error,
         };
@@ -202,37 +202,60 @@ impl IntoFuture for JobBuilder {
 }
 
 pub(super) async fn list(link: &mut Link) -> CallResult<Vec<Job>> {
-    Ok(read(link, "").await?.into_iter().map(to_job).collect())
+    let (jobs, _) = read(link, String::new(), false).await?;
+    Ok(jobs.into_iter().map(to_job).collect())
 }
 
 pub(super) async fn history(link: &mut Link, name: String) -> CallResult<Vec<Run>> {
-    let job = read(link, &name).await?.into_iter().find(|job| job.name == name);
-    let job = job.ok_or_else(|| {
+    let (jobs, _) = read(link, name.clone(), false).await?;
+    let job = jobs.into_iter().find(|job| job.name == name).ok_or_else(|| {
         CallError::misconfigured(format!("the agent has no history of a job {name}"))
     })?;
     Ok(job.history.into_iter().map(to_run).collect())
 }
 
-async fn read(link: &mut Link, name: &str) -> CallResult<Vec<v1::JobInfo>> {
-    link.repeat(Policy::Prompt, async |link| attempt(link, name).await).await
+/// Returns the jobs, and whether they are those of a stray.
+pub(super) async fn read(
+    link: &mut Link,
+    name: String,
+    accepts_stray: bool,
+) -> CallResult<(Vec<v1::JobInfo>, bool)> {
+    link.repeat(Policy::Prompt, async |link| attempt(link, &name, accepts_stray).await).await
 }
 
-async fn attempt(link: &mut Link, name: &str) -> CallResult<Vec<v1::JobInfo>> {
+async fn attempt(
+    link: &mut Link,
+    name: &str,
+    accepts_stray: bool,
+) -> CallResult<(Vec<v1::JobInfo>, bool)> {
     let status = settle(link, link.patience()).await?;
-    if let Some(doubt) = doubt_of(&status, Subject::Group) {
-        return Err(refusal(&status, doubt));
-    }
-
-    if !is_up_to_date(&link.agent, ROUND_TIMEOUT).await {
-        let status = link.status().await?;
-        return Err(match doubt_of(&status, Subject::Group) {
-            Some(doubt) => refusal(&status, doubt),
-            None => Fault::Postponed.because(NOT_CONFIRMED).with_retry(Retry::WithinLimit),
-        });
+    let doubt = doubt_of(&status, Subject::Group);
+    match doubt {
+        Some(v1::Reason::Stray) if accepts_stray => warn(v1::Reason::Stray),
+        Some(doubt) => return Err(refusal(&status, doubt)),
+        None => await_members(link).await?,
     }
 
     let request = v1::JobsRequest { name: name.into(), call: None };
-    Ok(ask(&link.agent, link.agent.calls.clone().jobs(request)).await?.jobs)
+    let answer = link.agent.promptly(link.agent.calls.clone().jobs(request)).await?;
+    let jobs = repeatable(link, answer)?.jobs;
+    match doubt {
+        // An empty answer has no place for the doubt, and the right group may have jobs.
+        Some(doubt) if jobs.is_empty() => Err(doubt.into()),
+        _ => Ok((jobs, doubt.is_some())),
+    }
+}
+
+async fn await_members(link: &mut Link) -> CallResult<()> {
+    if is_up_to_date(&link.agent, ROUND_TIMEOUT).await {
+        return Ok(());
+    }
+
+    let status = link.status().await?;
+    Err(match doubt_of(&status, Subject::Group) {
+        Some(doubt) => refusal(&status, doubt),
+        None => Fault::Postponed.because(NOT_CONFIRMED).with_retry(Retry::WithinLimit),
+    })
 }
 
 fn to_job(job: v1::JobInfo) -> Job {

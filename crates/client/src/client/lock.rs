@@ -1,6 +1,9 @@
 //! Locks and their guards.
 
-use super::{delay::LockDelay, guards::Registration, jobs::to_run, millis};
+use super::{
+    delay::LockDelay, guards::Registration, jobs::to_run, log::warn, millis, non_empty,
+    status::Status,
+};
 use crate::{
     Client, Error, Run,
     api::v1,
@@ -15,10 +18,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::{
-    sync::{Notify, oneshot, watch},
-    task::JoinHandle,
-};
+use tokio::{sync::oneshot, task::JoinHandle};
 
 /// The options of [`Client::lock`].
 #[derive(Debug)]
@@ -39,33 +39,21 @@ pub struct LockBuilder {
 pub struct Guard {
     granted: v1::Granted,
     due: Option<Box<v1::Due>>,
-    state: watch::Sender<State>,
-    stopping: Arc<Notify>,
+    /// The time of the call of a job. A run out of turn counts for it if no other time was due.
+    called_ms: Option<u64>,
+    status: Arc<Status>,
     exit_code: oneshot::Sender<Option<u8>>,
     /// Returns the reason if the agent has not confirmed the release.
     task: JoinHandle<Option<String>>,
     _registration: Registration,
 }
 
-#[derive(Debug)]
-struct State {
-    /// The work has to begin to stop at this time of the boot clock.
-    stop_at: Duration,
-    lost: Option<String>,
-}
-
-impl State {
-    fn lose(&mut self, reason: &str) {
-        self.lost.get_or_insert_with(|| reason.into());
-    }
-}
-
-/// The task's handle of the state. A runtime that shuts down drops the task, which releases the lock.
-struct Reporter(watch::Sender<State>);
+/// The task's handle of the status. A runtime that shuts down drops the task, which releases the lock.
+struct Reporter(Arc<Status>);
 
 impl Drop for Reporter {
     fn drop(&mut self) {
-        self.0.send_modify(|state| state.lose("its runtime has stopped"));
+        self.0.lose("its runtime has stopped");
     }
 }
 
@@ -104,14 +92,30 @@ impl LockBuilder {
         self
     }
 
-    pub(super) async fn acquire(self) -> CallResult<Guard> {
+    /// Checks the request now, which may read the environment. Returns the future that makes it.
+    #[doc(hidden)]
+    pub fn begin(self) -> CallResult<impl Future<Output = CallResult<Guard>> + Send> {
         let guards = self.client.guards.clone();
         let lock = self.message.lock.clone();
+        let job = self.message.job.as_ref().and_then(|job| non_empty(job.name.clone()));
+        let request = self.request(false)?;
 
-        let holder = self.request(false)?.until_granted().await?;
-        let grant = Grant::new(holder.grant(lock));
-        let registration = guards.register(Arc::clone(&grant));
-        Ok(Guard::new(holder, grant, registration))
+        Ok(async move {
+            let granted = request.until_granted().await;
+            if let Some(run) = earlier_run(&granted).filter(|run| !run.mismatch.is_empty()) {
+                let job = job.as_ref().unwrap_or(&lock);
+                warn(format!(
+                    "the job {job} is not called the same way everywhere: {}",
+                    run.mismatch
+                ));
+            }
+
+            let holder = granted?;
+            let grant = Grant::new(holder.grant(lock));
+            let registration = guards.register(Arc::clone(&grant));
+            let called_ms = request.job().map(|job| job.call.time_ms);
+            Ok(Guard::new(holder, called_ms, grant, registration))
+        })
     }
 
     pub(super) fn request(self, is_detached: bool) -> CallResult<Request<LockDelay>> {
@@ -119,10 +123,9 @@ impl LockBuilder {
         // An agent that drains waits for the outer lock, so it has to grant this one.
         message.nested = client.is_under_lock();
 
-        let Client { locks, timeout, guards, .. } = client;
+        let Client { locks, timeout, has_answered, guards, .. } = client;
         let delay = LockDelay { lock: message.lock.clone(), guards };
-        let options =
-            Options { message, timeout, is_detached, has_answered: true, is_patient: false };
+        let options = Options { message, timeout, is_detached, has_answered, is_patient: false };
         Request::new(locks, options, delay)
     }
 }
@@ -132,26 +135,24 @@ impl IntoFuture for LockBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async { self.acquire().await.map_err(Error::of) })
+        Box::pin(async { self.begin().map_err(Error::of)?.await.map_err(Error::of) })
     }
 }
 
 impl Guard {
-    fn new(holder: Holder, grant: Arc<Grant>, registration: Registration) -> Self {
+    fn new(
+        holder: Holder,
+        called_ms: Option<u64>,
+        grant: Arc<Grant>,
+        registration: Registration,
+    ) -> Self {
         let granted = holder.granted;
         let due = holder.due.clone().map(Box::new);
-        let state = watch::Sender::new(State { stop_at: holder.deadline.term_at(), lost: None });
+        let status = Arc::new(Status::new(holder.deadline.term_at(), None));
         let (exit_code, ended) = oneshot::channel();
-        let stopping = Arc::default();
 
-        let task = tokio::spawn(hold(
-            holder,
-            grant,
-            Reporter(state.clone()),
-            Arc::clone(&stopping),
-            ended,
-        ));
-        Self { granted, due, state, stopping, exit_code, task, _registration: registration }
+        let task = tokio::spawn(hold(holder, grant, Reporter(Arc::clone(&status)), ended));
+        Self { granted, due, called_ms, status, exit_code, task, _registration: registration }
     }
 
     /// Returns the fencing token, which is larger than that of every earlier grant. A resource that rejects smaller tokens
@@ -167,12 +168,14 @@ impl Guard {
 
     /// Returns the time that the run of a job counts for. Out of turn, that is the time that was due, or else that of the call.
     pub fn scheduled(&self) -> Option<SystemTime> {
-        Some(UNIX_EPOCH + Duration::from_millis(self.due.as_ref()?.scheduled_ms?))
+        Some(
+            UNIX_EPOCH + Duration::from_millis(self.due.as_ref()?.scheduled_ms.or(self.called_ms)?),
+        )
     }
 
     /// Returns the number of this run among those of its job for the same time, from 1.
     pub fn attempt(&self) -> Option<u32> {
-        Some(self.due.as_ref()?.attempt)
+        Some(self.due.as_ref()?.attempt.max(1))
     }
 
     /// Returns the run of a job before this one. Without an exit code, it may have left its work half done.
@@ -182,32 +185,12 @@ impl Guard {
 
     /// Fails if the lock is lost. A lost lock never comes back.
     pub fn check(&self) -> Result<(), Error> {
-        // The task may not have run since the deadline.
-        self.state.send_if_modified(|state| {
-            let has_expired = state.lost.is_none() && boot::now() >= state.stop_at;
-            if has_expired {
-                state.lose("it was not renewed in time");
-            }
-            has_expired
-        });
-
-        match &self.state.borrow().lost {
-            Some(reason) => {
-                Err(Error::of(Fault::LockLost.because(format!("lost the lock: {reason}"))))
-            }
-            None => Ok(()),
-        }
+        self.status.check().map_or(Ok(()), |reason| Err(lost(reason)))
     }
 
     /// Waits until the lock is lost. Stop the work then, and drop the guard. This is cancel safe.
     pub async fn lost(&self) -> Error {
-        let mut changes = self.state.subscribe();
-        loop {
-            if let Err(error) = self.check() {
-                return error;
-            }
-            changes.changed().await.expect("`self` holds a sender");
-        }
+        lost(self.status.lost().await)
     }
 
     /// Tells the agent that the work has begun to stop. Call this on SIGTERM.
@@ -215,7 +198,7 @@ impl Guard {
     /// If the whole machine shuts down, the agent then waits for the release, for two seconds or a longer
     /// [`grace`](LockBuilder::grace). The work can save its state meanwhile. Work that goes on keeps its lock.
     pub fn begin_stop(&self) {
-        self.stopping.notify_one();
+        self.status.begin_stop();
     }
 
     /// Releases the lock, and waits briefly for the agent to confirm that. Fails if the lock was lost before.
@@ -230,7 +213,15 @@ impl Guard {
         Err(Error::of(Fault::Undecided.because(reason)).uncertain())
     }
 
-    async fn end(self, exit_code: Option<u8>) -> Result<Option<String>, Error> {
+    /// Returns the grant, the run of a job, and the part that other threads can use.
+    #[doc(hidden)]
+    pub fn parts(&self) -> (v1::Granted, Option<v1::Due>, Arc<Status>) {
+        (self.granted, self.due.as_deref().cloned(), Arc::clone(&self.status))
+    }
+
+    /// Releases the lock. Returns the reason if the agent has not confirmed that.
+    #[doc(hidden)]
+    pub async fn end(self, exit_code: Option<u8>) -> Result<Option<String>, Error> {
         // J2: a run that has lost its lock has no result.
         let held = self.check();
         let _ = self.exit_code.send(exit_code.filter(|_| held.is_ok()));
@@ -239,29 +230,40 @@ impl Guard {
     }
 }
 
+fn lost(reason: &str) -> Error {
+    Error::of(Fault::LockLost.because(format!("lost the lock: {reason}")))
+}
+
+/// Returns the last run of a job, if the agent has reported one.
+fn earlier_run(granted: &CallResult<Holder>) -> Option<&v1::Run> {
+    match granted {
+        Ok(holder) => holder.due.as_ref()?.previous.as_ref(),
+        Err(error) if let Fault::NotDue(success) = error.kind() => Some(success),
+        Err(_) => None,
+    }
+}
+
 /// Keeps the call open until the guard ends, even after a loss: the next holder may start as soon as it is closed.
 async fn hold(
     mut holder: Holder,
     grant: Arc<Grant>,
     reporter: Reporter,
-    stopping: Arc<Notify>,
     mut ended: oneshot::Receiver<Option<u8>>,
 ) -> Option<String> {
+    let status = &reporter.0;
     let exit_code = loop {
         holder.check_deadline().await;
         let stop_at = holder.deadline.term_at();
-        reporter.0.send_modify(|state| {
-            state.stop_at = stop_at;
-            if let Some(reason) = &holder.lost {
-                state.lose(reason);
-            }
-        });
+        status.renew(stop_at);
+        if let Some(reason) = &holder.lost {
+            status.lose(reason);
+        }
 
         let is_held = holder.lost.is_none();
         tokio::select! {
             biased;
             () = holder.changed() => {}
-            () = stopping.notified() => holder.call.report_stopping(),
+            () = status.stopping() => holder.call.report_stopping(),
             exit_code = &mut ended => break exit_code.ok().flatten(),
             () = boot::sleep_until(stop_at), if is_held => {}
         }

@@ -1,8 +1,7 @@
 //! The nodes of the group.
 
-use super::non_empty;
+use super::{log::warn, non_empty};
 use crate::{
-    LOG_TARGET,
     api::{
         readiness::Subject,
         v1::{self, Reason, member::State},
@@ -66,7 +65,7 @@ pub(super) async fn list(link: &mut Link) -> CallResult<Vec<Member>> {
     }
 
     match doubt_of(&status, Subject::Group) {
-        Some(doubt @ Reason::Stray) => tracing::warn!(target: LOG_TARGET, "{doubt}"),
+        Some(doubt @ Reason::Stray) => warn(doubt),
         Some(doubt) if lacks_group(&status) => return Err(doubt.into()),
         _ => {}
     }

@@ -4,7 +4,7 @@ use crate::{
     Version,
     api::v1,
     fault::{CallResult, Fault},
-    link::Link,
+    values::Found,
 };
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -78,9 +78,7 @@ impl Delivery {
     }
 }
 
-pub(super) async fn values(link: &mut Link, request: v1::ValuesRequest) -> CallResult<Vec<Value>> {
-    let (values, doubt) = crate::values::read(link, &request).await?;
-
+pub(super) fn to_values((values, doubt): Found) -> CallResult<Vec<Value>> {
     let to_value = |Message { topic, payload, origin, time, version, .. }| {
         let version = version
             .ok_or_else(|| Fault::Other.because("the agent has sent a value without a version"))?;

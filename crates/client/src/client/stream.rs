@@ -1,6 +1,7 @@
 //! Hands the items of a source to a program.
 
 mod builders;
+pub(super) mod feed;
 mod reader;
 
 pub use builders::{DeliveriesBuilder, SubscribeBuilder};
@@ -120,7 +121,7 @@ impl<T> fmt::Debug for Stream<T> {
 fn to_event<T>(notice: Notice) -> Event<T> {
     match notice {
         Notice::Gap(gap) => Event::Gap(gap.positions().0..=gap.positions().1),
-        Notice::MissedRumors(text) => Event::Missed(text.for_program),
+        Notice::MissedRumors(_, text) => Event::Missed(text.for_program),
         Notice::Reset => Event::Reset,
         Notice::Warning(line) => Event::Warning(line),
     }

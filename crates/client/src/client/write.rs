@@ -4,6 +4,7 @@ use crate::{
     Client, Error, Version,
     api::{series_name, topic},
     fault::CallResult,
+    link::Patience,
     waits::Wait,
     writer::{Channel, Mode, Receipt, Retention, Writer},
 };
@@ -57,6 +58,7 @@ pub struct PublishBuilder {
     retention: Retention,
     mode: Mode,
     audience: Option<u64>,
+    may_be_empty: bool,
 }
 
 /// The options of [`Client::publish_all`].
@@ -88,7 +90,12 @@ impl PublishBuilder {
             retention,
             mode: Mode::Confirmed,
             audience: None,
+            may_be_empty: retention != Retention::Retain,
         }
+    }
+
+    pub(super) fn may_be_empty(self) -> Self {
+        Self { may_be_empty: true, ..self }
     }
 
     /// Makes the call safe to repeat on any machine, as long as its message is stored.
@@ -140,9 +147,9 @@ impl PublishBuilder {
 
     async fn publish(self) -> Result<Published, Error> {
         let mode = self.checked_mode()?;
-        let Self { message, retention, audience, .. } = self;
+        let Self { message, retention, audience, may_be_empty, .. } = self;
         let topic = topic(&self.topic).map_err(Error::invalid)?;
-        if retention == Retention::Retain && message.payload.is_empty() {
+        if message.payload.is_empty() && !may_be_empty {
             return Err(Error::invalid("a value cannot be empty; remove it instead"));
         }
 
@@ -186,7 +193,11 @@ impl PublishAllBuilder {
         let largest = payloads.iter().map(Bytes::len).max().unwrap_or_default();
 
         let call = Call::new(&client, channel, id.as_deref(), largest)?;
-        let link = client.link();
+        // A limit of zero would be over before the first batch has its answer.
+        let is_try = client.timeout == Some(Duration::ZERO);
+        let patience = if is_try { Patience::Once } else { Patience::within(client.timeout) };
+
+        let link = client.link_over(client.calls.clone(), patience);
         let sending = async { call.writer.send_all(&mut link.await?, &call.wait, payloads).await };
         call.run(Box::pin(sending)).await
     }
@@ -214,9 +225,9 @@ impl SendBuilder {
 
     async fn write(self, channel: Channel) -> Result<Receipt, Error> {
         let Self { client, payload, id } = self;
+        let link = if channel.changes_value() { client.for_values().link() } else { client.link() };
         let call = Call::new(&client, channel, id.as_deref(), payload.len())?;
 
-        let link = client.link();
         let sending = async { call.writer.send_one(&mut link.await?, &call.wait, payload).await };
         call.run(Box::pin(sending)).await
     }
@@ -252,11 +263,13 @@ impl Call {
         let id = id.map(series_name).transpose().map_err(Error::invalid)?;
         if bytes > channel.bytes_max() {
             let mib = channel.bytes_max() >> 20;
-            return Err(Error::invalid(format!("this kind of message can have at most {mib} MiB")));
+            return Err(Error::invalid(format!(
+                "the message is too large ({bytes} bytes); this kind can have up to {mib} MiB"
+            )));
         }
 
         Ok(Self {
-            limit: channel.limit(client.timeout),
+            limit: channel.limit(client.limit()),
             wait: Wait::new(client.calls.clone(), channel.awaited()),
             writer: Writer::under(client.guards.under_lock(), channel, id),
         })

@@ -1,4 +1,4 @@
-//! Runs the transcripts that the Python client runs, too.
+//! Runs the cases in `tests/transcripts`.
 
 use super::*;
 use crate::{

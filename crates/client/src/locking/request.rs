@@ -6,7 +6,7 @@ use crate::{
         Failure,
         confine::Confine,
         jobs::{self, Withheld},
-        lock_name, random_id,
+        lock_name,
         v1::{self, lock_event::Kind},
     },
     boot,
@@ -20,7 +20,7 @@ use crate::{
 };
 use roundelay::{
     LockName,
-    host::clock::wall_ms,
+    host::{clock::wall_ms, random::number_from_system},
     jobs::{JobError, Request as JobCall},
 };
 use std::{
@@ -92,10 +92,10 @@ impl<W: Waiter> Request<W> {
     ) -> CallResult<Self> {
         let message = &mut options.message;
         message.hold = true;
-        message.request_id = random_id();
+        message.request_id = number_from_system();
 
         let lock = lock_name(&message.lock).map_err(CallError::misconfigured)?;
-        let job = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?;
+        let job = message.job.as_mut().map(|job| complete(job, &lock)).transpose()?.flatten();
         let job_limit = job.as_ref().and_then(JobCall::longest_wait);
         let wait = message.wait_ms.map(Duration::from_millis);
         let limit = [wait, options.timeout, job_limit].into_iter().flatten().min();
@@ -127,6 +127,7 @@ impl<W: Waiter> Request<W> {
         self
     }
 
+    /// Returns the call of a job, unless only the agent knows its time zone. The agent then keeps its time limit.
     pub fn job(&self) -> Option<&JobCall> {
         self.job.as_ref()
     }
@@ -141,7 +142,7 @@ impl<W: Waiter> Request<W> {
 
         if self.job().and_then(JobCall::longest_wait).is_some_and(|limit| self.waited() > limit) {
             Box::pin(holder.decline()).await;
-            return Err(Fault::LockRefused(Code::Aborted).because(JobError::TooLate.to_string()));
+            return Err(Fault::LockBusy.because(JobError::TooLate.to_string()));
         }
         Ok(holder)
     }
@@ -160,7 +161,7 @@ impl<W: Waiter> Request<W> {
         wait.finish_or_explain(left, work).await.map_err(|cause| {
             let reason =
                 cause.unwrap_or("the agent cannot tell in time whether the lock is free".into());
-            self.give_up(Fault::NoAgent.because(reason))
+            self.give_up(Fault::NoAgent.because(reason).answered_if(wait.has_answered()))
         })?
     }
 
@@ -224,15 +225,20 @@ impl<W: Waiter> Request<W> {
 
     /// Says what remains of a request that is given up. An agent that has failed cannot have undone it.
     fn give_up(&self, error: CallError) -> CallError {
-        if !error.is_temporary() {
-            return error;
-        }
-
         let was_sent = self.attempts.load(Ordering::Relaxed) > 0;
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
-        let reason = self.failure(error.reason().clone());
 
-        if !self.options.is_detached {
+        if !error.is_temporary() {
+            // An agent that this client cannot use has not seen the request again.
+            let is_unusable =
+                matches!(error.kind(), Fault::Unsupported | Fault::NeedsKey | Fault::Misconfigured);
+            return if was_interrupted && is_unusable { error.uncertain() } else { error };
+        }
+
+        let reason = self.failure(error.reason().clone());
+        let has_answered = error.has_answered() || error.is_due_to(&Fault::Postponed);
+
+        let given_up = if !self.options.is_detached {
             Fault::NoAgent.because(reason.then_for_command("; the command was not run"))
         } else if was_interrupted || (was_sent && error.is_due_to(&Fault::NoAgent)) {
             let hint =
@@ -240,7 +246,8 @@ impl<W: Waiter> Request<W> {
             Fault::NoAgent.because(reason.map(|it| format!("{it}; {hint}"))).uncertain()
         } else {
             Fault::NoAgent.because(reason)
-        }
+        };
+        given_up.answered_if(has_answered)
     }
 
     async fn detach(&self, mut agent: Agent) -> CallResult<(Agent, v1::Hold)> {
@@ -288,7 +295,7 @@ impl<W: Waiter> Request<W> {
                     }
                 }
                 Some(Kind::Held(held)) => resume.resume = held.hold,
-                Some(Kind::Due(job)) => due = Some(self.complete_due(job)),
+                Some(Kind::Due(job)) => due = Some(job),
                 Some(Kind::Skipped(success)) => {
                     return Err(Fault::NotDue(success.into()).because("the job is not due"));
                 }
@@ -317,12 +324,6 @@ impl<W: Waiter> Request<W> {
             });
         }
         Err(stopped(&agent))
-    }
-
-    /// Fills in the time and the attempt for a run that stands for none.
-    fn complete_due(&self, due: v1::Due) -> v1::Due {
-        let Some(job) = self.job().filter(|_| due.scheduled_ms.is_none()) else { return due };
-        v1::Due { scheduled_ms: Some(job.call.time_ms), attempt: 1, ..due }
     }
 
     fn next_attempt(&self) -> v1::LockRequest {
@@ -374,8 +375,8 @@ impl<W: Waiter> Request<W> {
     }
 }
 
-/// Fills in the call of a job, and validates it.
-fn complete(job: &mut v1::Job, lock: &LockName) -> CallResult<JobCall> {
+/// Fills in the call of a job, and validates it. Returns None if its times depend on the zone of the agent.
+fn complete(job: &mut v1::Job, lock: &LockName) -> CallResult<Option<JobCall>> {
     job.called_ms = Some(wall_ms());
     // The agent puts its own name here.
     job.machine = "caller".into();
@@ -383,7 +384,10 @@ fn complete(job: &mut v1::Job, lock: &LockName) -> CallResult<JobCall> {
         job.name.clear();
     }
 
-    jobs::request(job, lock).map_err(CallError::misconfigured)
+    if job.timezone.is_empty() && !job.schedule.is_empty() {
+        return Ok(None);
+    }
+    jobs::request(job, lock).map(Some).map_err(CallError::misconfigured)
 }
 
 fn stopped(agent: &Agent) -> CallError {

@@ -3,6 +3,7 @@
 //! Writing all values after each message would take quadratic time.
 
 use super::{
+    Durability,
     ledger::Ledger,
     position::{decode, from_base64, to_base64},
 };
@@ -14,6 +15,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     io::{self, Write as _},
+    mem::{replace, take},
     path::PathBuf,
 };
 
@@ -23,11 +25,15 @@ const SMALL_BYTES: usize = 8 << 10;
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
-    /// The checksum of the place that this process has written last.
-    base: u32,
+    /// The checksum of the place that this process has written last. None if no line may follow.
+    base: Option<u32>,
     /// At this size, the place is written again.
     limit: usize,
     pub(super) bytes: usize,
+    /// Whether a power failure could lose the last lines.
+    pub(super) lacks_sync: bool,
+    /// Whether the name of the file is durable.
+    has_name: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -43,7 +49,7 @@ struct Line {
 
 impl Journal {
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, base: 0, limit: 0, bytes: 0 }
+        Self { path, base: None, limit: 0, bytes: 0, lacks_sync: false, has_name: false }
     }
 
     /// Applies the changes to the cursor of a place with this content. A crash may have torn the last line.
@@ -68,8 +74,9 @@ impl Journal {
         Ok(ledger.complete(cursor).encode())
     }
 
-    pub(super) fn has_room(&self) -> bool {
-        self.bytes < self.limit
+    /// Only a line can do without a sync. A place that is replaced without one could be empty after a power failure.
+    pub(super) fn has_room(&self, durability: Durability) -> bool {
+        self.base.is_some() && (self.bytes < self.limit || durability == Durability::Later)
     }
 
     pub(super) fn line(
@@ -80,33 +87,39 @@ impl Journal {
     ) -> io::Result<String> {
         let digits = |topic| ledger.version(topic).map(|version| format!("{version:032x}"));
         let values = topics.iter().map(|topic| (topic.clone(), digits(topic))).collect();
-        Ok(serde_json::to_string(&Line { base: self.base, cursor, values })? + "\n")
+        Ok(serde_json::to_string(&Line { base: self.base.unwrap_or_default(), cursor, values })?
+            + "\n")
     }
 
-    pub(super) fn append(&mut self, line: &str) -> io::Result<()> {
+    pub(super) fn append(&mut self, line: &str, durability: Durability) -> io::Result<()> {
         // After a failure, no line may follow the torn one.
-        let limit = std::mem::take(&mut self.limit);
+        let base = self.base.take();
 
         let mut journal = file::options().create(true).append(true).open(&self.path)?;
         journal.write_all(line.as_bytes())?;
-        disk::sync_data(&journal)?;
-        if self.bytes == 0 {
-            file::sync_name(&self.path)?;
+        if durability == Durability::Now {
+            disk::sync_data(&journal)?;
+            if !replace(&mut self.has_name, true) {
+                file::sync_name(&self.path)?;
+            }
         }
 
-        self.limit = limit;
+        self.base = base;
+        self.lacks_sync = durability == Durability::Later;
         self.bytes += line.len();
         Ok(())
     }
 
     /// Starts again, after the place has got this content.
     pub(super) fn clear(&mut self, content: &[u8]) -> io::Result<()> {
-        self.limit = 0;
+        self.base = None;
         if_found(fs::remove_file(&self.path))?;
 
-        self.base = crc32fast::hash(content);
-        self.limit = if content.len() > SMALL_BYTES { content.len() } else { 0 };
-        self.bytes = 0;
+        *self = Self {
+            base: Some(crc32fast::hash(content)),
+            limit: if content.len() > SMALL_BYTES { content.len() } else { 0 },
+            ..Self::new(take(&mut self.path))
+        };
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     connection::{ANSWER_TIMEOUT, Client},
     doubt::{Warning, doubt_of, settle},
     fault::{CallError, CallResult, Fault},
-    history::{Lag, Reader, Step, Verdict, current_position},
+    history::{Lag, Reader, Step, Verdict, current_position, length},
     link::{Link, Patience, Policy, RETRY_DELAY},
     target::RESTART_MAX,
 };
@@ -312,7 +312,8 @@ impl<I: From<Item>> Source<I> {
 
     fn on_status(&mut self, status: &v1::StatusResponse) -> CallResult<Verdict> {
         if self.options.once.is_none() {
-            self.note_problem(doubt_of(status, Subject::Group).map(|doubt| doubt.to_string()));
+            let doubt = doubt_of(status, Subject::Group).map(|doubt| doubt.to_string());
+            self.note_problem(doubt.or_else(|| self.future_start(status)));
         }
 
         let now = boot::now();
@@ -341,6 +342,17 @@ impl<I: From<Item>> Source<I> {
         Ok(verdict)
     }
 
+    /// A program may have saved its start itself, in a group that was replaced since.
+    fn future_start(&self, status: &v1::StatusResponse) -> Option<String> {
+        let next = self.reader.position()?.next;
+        let is_ahead = self.options.resets && self.reader.seen() == 0 && next > length(status) + 1;
+
+        is_ahead.then(|| format!(
+            "the agent has not reached position {next}, at which this reader starts; if the group was replaced or \
+             restored from a backup, read from position 1, with a new name if the stream has one"
+        ))
+    }
+
     /// A follower fails later, when the order has grown to its last message. A place without one may come from an earlier `--from`.
     fn on_shorter_order(&mut self, last: u64) -> CallResult<()> {
         let seen = self.reader.seen();
@@ -350,7 +362,12 @@ impl<I: From<Item>> Source<I> {
 
         let has_proof = self.reader.position().is_some_and(|it| it.fingerprint.is_some());
         if self.options.once.is_some() && has_proof {
-            return Err(Fault::Other.because(problem));
+            // A program starts again by itself once the restore is certain, so it only has to try again.
+            return Err(if self.options.resets {
+                unreachable_end(&problem)
+            } else {
+                Fault::Other.because(problem)
+            });
         }
         if !replace(&mut self.has_warned_of_restore, true) {
             self.items.push(Item::warning(problem));

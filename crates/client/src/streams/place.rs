@@ -1,7 +1,7 @@
 //! Keeps the position of a named subscription in a file.
 
 use super::{
-    Position,
+    Position, Progress,
     journal::{Journal, if_found},
     ledger::Ledger,
     position::decode,
@@ -11,8 +11,9 @@ use crate::{
     api::v1,
     explanation::Explanation,
     fault::{CallError, CallResult, WorkError as _, other},
+    forks::Private,
     link::{Link, Policy, RETRY_DELAY},
-    state_dir::{self, file_name},
+    state_dir::file_name,
 };
 use roundelay::{
     file::{self, Staged},
@@ -54,7 +55,15 @@ pub struct Place {
     /// The topics whose versions may differ from the saved ones.
     changed: BTreeSet<String>,
     journal: Journal,
-    _lock: File,
+    lock: Private<File>,
+}
+
+/// Says when a saved position has to survive a power failure. It always survives a crash of the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Durability {
+    Now,
+    /// With the next save that needs it.
+    Later,
 }
 
 /// A position that is ready to be saved.
@@ -64,7 +73,7 @@ pub struct Update(Position, Change);
 #[derive(Debug)]
 enum Change {
     Replace(Staged, Vec<u8>),
-    Append(String),
+    Append(String, Durability),
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -103,13 +112,13 @@ impl Place {
 
     /// Each agent has a directory of its own, because machines may share a home directory.
     fn open(dir: Option<&Path>, agent: &str, name: &str, subject: &str) -> CallResult<Self> {
-        let dir = dir.map(Path::to_owned).or_else(state_dir::default).ok_or_else(|| {
+        let dir = dir.ok_or_else(|| {
             CallError::misconfigured(Explanation::either(
                 "--as needs a directory, and this user has no home; add --state-dir DIR",
                 "a named stream needs a directory, and this user has no home; set `state_dir`",
             ))
         })?;
-        check_expanded(&dir)?;
+        check_expanded(dir)?;
 
         let dir = dir.join("subscriptions").join(file_name(agent));
         // Several users may share the directory, so only the files are private.
@@ -128,11 +137,17 @@ impl Place {
             let reason = format!("cannot use {shown}: {error}; check its permissions");
             CallError::misconfigured(Explanation::from(reason).caused_by(error))
         };
-        let lock = file::create(&path.with_extension("lock")).map_err(unusable)?;
+        let lock =
+            Private::open(|| file::create(&path.with_extension("lock"))).map_err(unusable)?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => CallError::misconfigured(format!(
-                "another process uses the subscription {name}; stop it, or choose another name"
-            )),
+            TryLockError::WouldBlock => {
+                let user = Explanation::either("process", "stream or process");
+                CallError::misconfigured(user.map(|it| {
+                    format!(
+                        "another {it} uses the subscription {name}; stop it, or choose another name"
+                    )
+                }))
+            }
             TryLockError::Error(error) => unusable(error),
         })?;
 
@@ -173,7 +188,7 @@ impl Place {
             ledger,
             changed: BTreeSet::new(),
             journal,
-            _lock: lock,
+            lock,
         })
     }
 
@@ -210,13 +225,28 @@ impl Place {
         self.note_change(rumor);
     }
 
+    /// Notes the progress of an inbox. Returns the position to [save](Self::save), unless that would change nothing.
+    pub fn advance(&mut self, progress: Progress, durability: Durability) -> Option<Position> {
+        progress.finished.iter().for_each(|value| self.finish(value));
+        progress.begun.iter().for_each(|value| self.begin(value));
+
+        let earlier = || self.committed.borrow().clone().or_else(|| self.saved.clone());
+        let position = progress.position.or_else(earlier)?;
+        let needs_sync = durability == Durability::Now && self.journal.lacks_sync;
+        (needs_sync || !self.has_saved(&position)).then_some(position)
+    }
+
+    pub fn save(&mut self, position: Position, durability: Durability) -> CallResult<()> {
+        let update = self.stage_for(position, durability)?;
+        self.commit(update)
+    }
+
     /// Saves the values that have begun, at the previous position.
     pub fn save_values(&mut self) -> CallResult<()> {
         let position = self.committed.borrow().clone().filter(|_| !self.changed.is_empty());
         let Some(position) = position else { return Ok(()) };
 
-        let update = self.stage(position)?;
-        self.commit(update)
+        self.save(position, Durability::Now)
     }
 
     pub fn has_saved(&self, position: &Position) -> bool {
@@ -225,6 +255,10 @@ impl Place {
 
     /// Prepares to save a position, together with the finished values.
     pub fn stage(&mut self, position: Position) -> CallResult<Update> {
+        self.stage_for(position, Durability::Now)
+    }
+
+    fn stage_for(&mut self, position: Position, durability: Durability) -> CallResult<Update> {
         let Position::Cursor(cursor) = &position else {
             return Ok(Update(position.clone(), self.replacement(position)?));
         };
@@ -233,8 +267,9 @@ impl Place {
         self.changed.extend(self.ledger.shorten(&mut cursor));
         let short = cursor.encode();
 
-        let change = if self.journal.has_room() {
-            Change::Append(self.journal.line(short.clone(), &self.changed, &self.ledger)?)
+        let change = if self.journal.has_room(durability) {
+            let line = self.journal.line(short.clone(), &self.changed, &self.ledger)?;
+            Change::Append(line, durability)
         } else {
             self.replacement(Position::Cursor(self.ledger.complete(cursor).encode()))?
         };
@@ -335,7 +370,7 @@ impl Place {
             Change::Replace(staged, content) => {
                 staged.commit().and_then(|()| self.journal.clear(&content))
             }
-            Change::Append(line) => self.journal.append(&line),
+            Change::Append(line, durability) => self.journal.append(&line, durability),
         };
         applied.map_err(|error| failure("write", &self.path, error))
     }
@@ -353,6 +388,9 @@ impl Drop for Place {
             // After an error, the journal remains valid.
             let _ = self.compact();
         }
+
+        // A child may have got the file just before it is closed.
+        let _ = self.lock.unlock();
     }
 }
 

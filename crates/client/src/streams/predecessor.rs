@@ -1,7 +1,6 @@
 //! Finds the progress that a named subscription has saved at another agent, which its present one has replaced.
 //!
-//! Machines may share a state directory, so progress at another agent can also belong to a reader of its own. The Python
-//! client has a translation of this file.
+//! Machines may share a state directory, so progress at another agent can also belong to a reader of its own.
 
 use crate::{
     api::{

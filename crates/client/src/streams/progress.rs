@@ -7,7 +7,8 @@ use crate::{
         listen_request::{Start, Topics},
     },
     calls::ask,
-    link::{Patience, Target},
+    connector::Connector,
+    link::Patience,
 };
 use std::{convert::Infallible, mem, time::Duration};
 use tokio::{sync::watch, time::sleep};
@@ -20,13 +21,13 @@ impl Place {
     /// Reports the saved position, again and again.
     pub fn report(
         &self,
-        target: Target,
+        connector: Connector,
         topics: Option<Topics>,
     ) -> impl Future<Output = Infallible> + use<> {
         let saved = self.committed.subscribe();
         let skipped = self.skipped.subscribe();
         let failing = self.failing.subscribe();
-        Box::pin(report(target, self.name.clone(), topics, saved, skipped, failing))
+        Box::pin(report(connector, self.name.clone(), topics, saved, skipped, failing))
     }
 
     /// Notes for the reports whether a message was handled or skipped.
@@ -41,7 +42,7 @@ impl Place {
 }
 
 async fn report(
-    target: Target,
+    connector: Connector,
     name: String,
     topics: Option<Topics>,
     saved: watch::Receiver<Option<Position>>,
@@ -67,7 +68,7 @@ async fn report(
         }
 
         // The subscription itself reports an absent agent.
-        if let Ok(agent) = target.reach(Patience::Brief).await {
+        if let Ok(agent) = connector.reach(Patience::Brief).await {
             drop(ask(&agent, agent.calls.clone().report_progress(progress)).await);
         }
     }

@@ -23,7 +23,7 @@ use std::{
     mem::{replace, take},
 };
 use tokio::sync::mpsc;
-use tonic::Code;
+use tonic::{Code, Status};
 
 const REVERTED: &str = "the group lacks values that this subscriber has had, as after a restore or in a new group; the subscriber gets older values or removals in their place";
 const INCOMPLETE: &str =
@@ -147,20 +147,15 @@ impl<I: From<Item>> Source<I> {
         let earlier_doubt = self.await_agent(link).await?;
 
         let mut calls = link.agent.calls.clone();
-        let mut events = match wait(link, once, calls.listen(request)).await? {
-            Ok(events) => events.into_inner(),
-            Err(status) if Failure::of(&status) == Failure::Refused(Code::OutOfRange) => {
-                return Err(unreachable_end(status.message()));
-            }
-            Err(status) => return Err(link.agent.explain(&status)),
-        };
+        let opened = check_end(wait(link, once, calls.listen(request)).await?)?;
+        let mut events = link.check(opened)?.into_inner();
 
         let mut is_first = true;
         let mut is_group_checked = once;
         let mut has_reverted = false;
         loop {
             let room = self.batches.reserve().await?;
-            let next = wait(link, once, events.message()).await?;
+            let next = check_end(wait(link, once, events.message()).await?)?;
             let event = link.stream_item(next)?;
 
             if is_first {
@@ -231,6 +226,16 @@ impl Doubt {
     }
 }
 
+/// Fails if the agent says that it no longer knows the end of the subscriber.
+fn check_end<T>(answer: Result<T, Status>) -> CallResult<Result<T, Status>> {
+    match answer {
+        Err(status) if Failure::of(&status) == Failure::Refused(Code::OutOfRange) => {
+            Err(unreachable_end(status.message()))
+        }
+        answer => Ok(answer),
+    }
+}
+
 /// Adds the rumors up to the last value to the items, one by one. Returns the blocks after it.
 fn add_values(
     items: &mut Vec<Item>,
@@ -247,9 +252,13 @@ fn add_values(
     rumors
 }
 
-fn gap_notice(v1::Gap { origin, count, is_on_topic }: &v1::Gap, is_fifo: bool) -> Item {
+fn gap_notice(gap: &v1::Gap, is_fifo: bool) -> Item {
+    Item::Notice(Notice::MissedRumors(gap.count, describe(gap, is_fifo)))
+}
+
+fn describe(v1::Gap { origin, count, is_on_topic }: &v1::Gap, is_fifo: bool) -> Explanation {
     if origin.is_empty() {
-        return missed(UNKNOWN_GAP);
+        return UNKNOWN_GAP.into();
     }
 
     let what = match count {
@@ -257,21 +266,15 @@ fn gap_notice(v1::Gap { origin, count, is_on_topic }: &v1::Gap, is_fifo: bool) -
         _ => format!("up to {count} messages are missing"),
     };
     if *is_on_topic {
-        return missed(format!(
-            "{what}: published by {origin} on this topic, and no longer stored"
-        ));
+        return format!("{what}: published by {origin} on this topic, and no longer stored").into();
     }
 
     let text =
         format!("{what}: published by {origin} on this or another topic, and no longer stored");
 
     if is_fifo {
-        missed(Explanation::option("fifo").map(|fifo| format!("{text} or too late for {fifo}")))
+        Explanation::option("fifo").map(|fifo| format!("{text} or too late for {fifo}"))
     } else {
-        missed(text)
+        text.into()
     }
-}
-
-fn missed(text: impl Into<Explanation>) -> Item {
-    Item::Notice(Notice::MissedRumors(text.into()))
 }

@@ -7,6 +7,7 @@ use crate::{
     api::{Failure, v1},
     calls::status,
     connection::Agent,
+    explanation::Explanation,
     fault::{CallError, CallResult, Fault, WorkError},
     link::{Link, Patience, Policy, Retry},
 };
@@ -98,7 +99,10 @@ impl Writer {
 
         sleep_until(deadline).await;
         self.backlog.sent().await;
-        Fault::TimedOut.because("no answer within --timeout; the request may still take effect")
+        let limit = Explanation::either("--timeout", "the time limit");
+        Fault::TimedOut.because(
+            limit.map(|it| format!("no answer within {it}; the request may still take effect")),
+        )
     }
 
     /// Sends lines over the current connection. Returns without an error if that ends while no line waits.

@@ -19,3 +19,9 @@ pub fn number() -> u64 {
     return_if_simulated!(process => process.random());
     RandomState::new().hash_one(())
 }
+
+/// Like [`number`], but a process and its forked child never draw the same ones.
+pub fn number_from_system() -> u64 {
+    return_if_simulated!(process => process.random());
+    getrandom::u64().unwrap_or_else(|_| number())
+}

@@ -1,6 +1,6 @@
 """Starts and blocks threads, with or without gevent.
 
-The threads of the client are always real ones, so a greenlet that never waits cannot delay a renewal.
+The client always uses real threads, so a greenlet that never waits cannot delay the report of a loss.
 """
 
 import _thread
@@ -8,16 +8,15 @@ import math
 import select
 import sys
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from types import ModuleType
 from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 
-#: The events of a watcher of gevent.
+#: The event of a watcher of gevent.
 _READ = 1
-_WRITE = 2
 
 
 def gevent() -> Any:  # noqa: ANN401
@@ -31,9 +30,9 @@ def start(name: str, work: Callable[[], object]) -> None:
     if sys.is_finalizing():
         raise RuntimeError("the interpreter is shutting down")
     if (patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("thread"):
-        raise RuntimeError("locks, streams and aio do not work under eventlet; use gevent or threads")
+        raise RuntimeError("locks and streams do not work under eventlet; use gevent or threads")
     if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
-        raise RuntimeError("locks, streams and aio need a thread; start uWSGI with --enable-threads")
+        raise RuntimeError("locks and streams need a thread; start uWSGI with --enable-threads")
 
     if gevent():
         _start_new_thread(work, ())
@@ -76,21 +75,26 @@ class Callback(Generic[T]):
             self._pending.close()
 
 
-def poll(sockets: Mapping[int, bool], seconds: float, is_own_thread: bool) -> list[int]:
-    """Waits for sockets, and returns those that are ready. `sockets` says whether each descriptor has output.
+class Poller:
+    """Waits until a descriptor is readable. One caller at a time may use this."""
 
-    In a thread of the application, other greenlets run meanwhile.
-    """
-    if not is_own_thread and _can_switch():
-        lock = threading.Lock()
-        lock.acquire()
-        _park_greenlet(lock, seconds, sockets)
-        seconds = 0
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._poll = _poll()
+        self._poll.register(descriptor, select.POLLIN)
 
-    poller = _poll()
-    for descriptor, has_output in sockets.items():
-        poller.register(descriptor, select.POLLIN | (select.POLLOUT if has_output else 0))
-    return [descriptor for descriptor, _ in poller.poll(math.ceil(seconds * 1e3))]
+    def poll(self, seconds: float) -> bool:
+        """Blocks the whole thread. Returns False if the time passes first."""
+        return bool(self._poll.poll(math.ceil(seconds * 1e3)))
+
+    def wait(self, seconds: float) -> None:
+        """Like `poll`, but other greenlets run meanwhile."""
+        if _can_switch():
+            lock = threading.Lock()
+            lock.acquire()
+            _park_greenlet(lock, seconds, self._descriptor)
+        else:
+            self.poll(seconds)
 
 
 class Parker:
@@ -114,7 +118,7 @@ class Parker:
         if self._watcher is None:
             self._lock.acquire(timeout=seconds)
         else:
-            _park_greenlet(self._lock, seconds, {})
+            _park_greenlet(self._lock, seconds, None)
 
     def wake(self) -> None:
         if self._watcher is None:
@@ -127,8 +131,8 @@ class Parker:
             self._watcher.stop()
 
 
-def _park_greenlet(lock: "threading.Lock", seconds: float, sockets: Mapping[int, bool]) -> None:
-    """Waits until the lock is released, the time has passed, or one of the sockets is ready."""
+def _park_greenlet(lock: "threading.Lock", seconds: float, descriptor: int | None) -> None:
+    """Waits until the lock is released, the time has passed, or the descriptor is readable."""
     # A timeout of gevent is an exception that the hub throws into the greenlet. Suppose that a signal
     # handler interrupts this function, and waits, too: it would get that exception. So a timer only wakes.
     loop = gevent().get_hub().loop
@@ -138,8 +142,8 @@ def _park_greenlet(lock: "threading.Lock", seconds: float, sockets: Mapping[int,
 
     try:
         timer.start(_release, lock, update=True)
-        for descriptor, has_output in sockets.items():
-            watchers.append(loop.io(descriptor, _READ | (_WRITE if has_output else 0)))
+        if descriptor is not None:
+            watchers.append(loop.io(descriptor, _READ))
             watchers[-1].start(_release, lock)
         lock.acquire()
     finally:

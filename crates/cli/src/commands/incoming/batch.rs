@@ -114,7 +114,9 @@ impl Item {
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
             Self::Notice(Notice::Gap(gap)) => gap.into(),
             Self::Notice(Notice::Reset) => Report::Error { message: NEW_GROUP.into() },
-            Self::Notice(Notice::MissedRumors(text)) => Report::Error { message: text.to_string() },
+            Self::Notice(Notice::MissedRumors(_, text)) => {
+                Report::Error { message: text.to_string() }
+            }
             Self::Notice(Notice::Warning(message)) => Report::Error { message },
         }
     }

@@ -1,18 +1,29 @@
 //! Opens streams.
 
-use super::{Reader, Stream};
+use super::{Reader, Stream, feed::Feed};
 use crate::{
-    Client, Delivery, Error, LOG_TARGET, Message,
+    Client, Delivery, Error, Message,
     api::v1::listen_request::Start,
-    client::{log, millis},
+    client::{
+        log::{outages, warn},
+        millis,
+    },
     fault::{CallError, CallResult},
     link::{Link, Patience, Policy},
-    streams::{BATCH_MAX, Item, Place, order, rumors, subscription_name},
+    state_dir,
+    streams::{BATCH_MAX, Batch, Inbox, Item, Place, order, rumors, subscription_name},
     waits::{Awaited, Wait},
 };
-use futures_util::future::BoxFuture;
-use std::{env, path::PathBuf, time::Duration};
+use futures_util::{TryFutureExt as _, future::BoxFuture};
+use std::{
+    env,
+    path::{self, PathBuf},
+    time::Duration,
+};
 use tokio::sync::mpsc;
+
+/// Sees each batch that arrives before the stream has begun.
+type OnBatch<'a> = &'a mut (dyn FnMut(&mut Batch) + Send);
 
 /// The options of [`Client::subscribe`].
 #[derive(Debug)]
@@ -60,7 +71,7 @@ impl SubscribeBuilder {
 
     /// Sets the directory for the place of a named stream. The default is that of the commands.
     pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
-        self.setup.state_dir = Some(dir.into());
+        self.setup.state_dir = Some(fixed(dir.into()));
         self
     }
 
@@ -94,21 +105,24 @@ impl SubscribeBuilder {
         self
     }
 
-    async fn open(self) -> CallResult<Stream<Message>> {
+    /// Opens the stream for a binding, which hands out its items.
+    #[doc(hidden)]
+    pub async fn feed(self, on_batch: OnBatch<'_>) -> CallResult<(Feed, Inbox)> {
+        open_in_time(self.setup.client.clone(), Box::pin(self.open(on_batch))).await
+    }
+
+    async fn open(self, on_batch: OnBatch<'_>) -> CallResult<(Feed, Inbox)> {
         let Self { setup, options, once } = self;
         let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(options.subject()).await?;
         let saved = place.as_ref().and_then(|place| place.saved.clone());
-        let report =
-            place.as_ref().map(|place| place.report(setup.client.calls.target, options.filter()));
+        let report = place.as_ref().map(|place| place.report(setup.client.calls, options.filter()));
 
         let options =
             rumors::Options { once, is_named: place.is_some(), batch_max: BATCH_MAX, ..options };
         let (sender, batches) = mpsc::channel(1);
         let read = rumors::read(options, link, saved, sender);
-
-        let convert = |item| if let Item::Rumor(it) = item { Some(Message::new(it)) } else { None };
-        Ok(Stream::new(Reader::start(read, report, batches, place).await?, convert))
+        Feed::start(read, report, batches, place, on_batch).await
     }
 }
 
@@ -117,7 +131,15 @@ impl IntoFuture for SubscribeBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(open_in_time(self.setup.client.clone(), Box::pin(self.open())))
+        let convert = |item| if let Item::Rumor(it) = item { Some(Message::new(it)) } else { None };
+        let client = self.setup.client.clone();
+        let opening = Box::pin(async { Reader::start(self.open(&mut |_| {}).await?).await });
+
+        Box::pin(
+            open_in_time(client, opening)
+                .map_ok(move |it| Stream::new(it, convert))
+                .map_err(Error::of),
+        )
     }
 }
 
@@ -134,7 +156,7 @@ impl DeliveriesBuilder {
 
     /// Sets the directory for the place of a named stream. The default is that of the commands.
     pub fn state_dir(mut self, dir: impl Into<PathBuf>) -> Self {
-        self.setup.state_dir = Some(dir.into());
+        self.setup.state_dir = Some(fixed(dir.into()));
         self
     }
 
@@ -150,22 +172,25 @@ impl DeliveriesBuilder {
         self
     }
 
-    async fn open(self) -> CallResult<Stream<Delivery>> {
+    /// Opens the stream for a binding, which hands out its items.
+    #[doc(hidden)]
+    pub async fn feed(self, on_batch: OnBatch<'_>) -> CallResult<(Feed, Inbox)> {
+        open_in_time(self.setup.client.clone(), Box::pin(self.open(on_batch))).await
+    }
+
+    async fn open(self, on_batch: OnBatch<'_>) -> CallResult<(Feed, Inbox)> {
         let Self { setup, start, once } = self;
         let once = once.then(|| Patience::within(setup.client.timeout));
         let (link, place) = setup.open(order::SUBJECT.into()).await?;
         let saved = place.as_ref().and_then(|place| place.saved.clone());
-        let report = place.as_ref().map(|place| place.report(setup.client.calls.target, None));
+        let report = place.as_ref().map(|place| place.report(setup.client.calls, None));
 
         let path = place.as_ref().map(|place| place.path.clone());
         let options =
             order::Options { start, once, resets: true, place: path, batch_max: BATCH_MAX };
         let (sender, batches) = mpsc::channel(1);
         let read = order::Source::new(options, saved, sender).read(link);
-
-        let convert =
-            |item| if let Item::Message(it) = item { Some(Delivery::new(it)) } else { None };
-        Ok(Stream::new(Reader::start(read, report, batches, place).await?, convert))
+        Feed::start(read, report, batches, place, on_batch).await
     }
 }
 
@@ -174,36 +199,54 @@ impl IntoFuture for DeliveriesBuilder {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(open_in_time(self.setup.client.clone(), Box::pin(self.open())))
+        let convert =
+            |item| if let Item::Message(it) = item { Some(Delivery::new(it)) } else { None };
+        let client = self.setup.client.clone();
+        let opening = Box::pin(async { Reader::start(self.open(&mut |_| {}).await?).await });
+
+        Box::pin(
+            open_in_time(client, opening)
+                .map_ok(move |it| Stream::new(it, convert))
+                .map_err(Error::of),
+        )
     }
 }
 
 impl Setup {
     fn new(client: Client) -> Self {
         let state_dir = env::var_os("ROUNDELAY_STATE_DIR").filter(|dir| !dir.is_empty());
-        Self { client, name: None, state_dir: state_dir.map(PathBuf::from) }
+        Self {
+            client,
+            name: None,
+            state_dir: state_dir.map(PathBuf::from).or_else(state_dir::default).map(fixed),
+        }
     }
 
-    /// Opens the place of a named stream, and a separate connection, so that unread messages do not hold up other calls.
+    /// Opens the place of a named stream, and a connection for streams, so that unread messages do not hold up other calls.
     async fn open(&self, subject: String) -> CallResult<(Link, Option<Place>)> {
-        // Only a stream that has begun waits for its agent without a limit.
-        self.client.link().await?.repeat(Policy::Prompt, Link::local_status).await?;
-
+        let Client { has_answered, timeout, streams, .. } = &self.client;
         let patience = if self.name.is_some() { Patience::Endless } else { Patience::Brief };
-        let mut link = Link::open(self.client.calls.target.clone(), patience, log).await?;
+
+        // A named stream may start before its agent, unless the client has already met that, or has a time limit.
+        if *has_answered || timeout.is_some() || self.name.is_none() {
+            self.client.link().await?.repeat(Policy::Prompt, Link::shared_status).await?;
+        }
+
+        let mut link = Link::open(streams.clone(), patience, outages()).await?;
         let Some(name) = &self.name else { return Ok((link, None)) };
 
         let checked = subscription_name(name).map_err(CallError::misconfigured)?;
         let place = Place::find(&mut link, self.state_dir.clone(), checked, subject).await?;
         if let Some(agent) = &place.predecessor {
-            tracing::warn!(target: LOG_TARGET, "the subscription {name} continues with its progress at {agent}");
+            warn(format!("the subscription {name} continues with its progress at {agent}"));
         }
 
         // A command of this name may have left handlers that still run.
-        let warn = async {
-            tracing::warn!(target: LOG_TARGET, "waiting for the handlers of an earlier subscriber {name} to end");
+        let on_wait = async {
+            warn(format!("waiting for the handlers of an earlier subscriber {name} to end"));
         };
-        place.lock_handlers(warn).await?;
+        // A forked child may have the file, too.
+        place.lock_handlers(on_wait).await?.unlock()?;
         Ok((link, Some(place)))
     }
 }
@@ -212,9 +255,12 @@ impl Setup {
 async fn open_in_time<T>(
     client: Client,
     opening: impl Future<Output = CallResult<T>>,
-) -> Result<T, Error> {
-    Wait::new(client.calls, Awaited::Answer)
-        .within(client.timeout, opening)
-        .await
-        .map_err(Error::of)
+) -> CallResult<T> {
+    let limit = client.limit();
+    Wait::new(client.calls, Awaited::Answer).within(limit, opening).await
+}
+
+/// Keeps a directory from moving with the working directory. The place refuses a `~` that no shell has expanded.
+fn fixed(dir: PathBuf) -> PathBuf {
+    if dir.to_string_lossy().starts_with('~') { dir } else { path::absolute(&dir).unwrap_or(dir) }
 }

@@ -218,6 +218,16 @@ impl TcpStream {
         }
     }
 
+    /// Returns the descriptor. Only a simulated stream has none.
+    #[cfg(unix)]
+    pub fn descriptor(&self) -> Option<std::os::fd::BorrowedFd<'_>> {
+        match self {
+            Self::Real(stream) => Some(std::os::fd::AsFd::as_fd(stream)),
+            #[cfg(feature = "simulated")]
+            Self::Simulated(_) => None,
+        }
+    }
+
     pub(crate) fn move_to_current_runtime(self) -> io::Result<Self> {
         match self {
             Self::Real(stream) => {
