@@ -40,8 +40,9 @@ fn main() -> Result<()> {
 
     let nodes = nodes.parse()?;
     let count = count.parse()?;
-    if nodes < 2 || count == 0 {
-        return Err("a probe needs at least two nodes, and a count above 0".into());
+    let nodes_min = if matches!(probe.as_str(), "roundelay" | "etcd") { 1 } else { 2 };
+    if nodes < nodes_min || count == 0 {
+        return Err("a probe needs at least two nodes or one caller, and a count above 0".into());
     }
 
     let result = match (probe.as_str(), rest) {
