@@ -69,11 +69,9 @@ impl ViewChange {
         let member = self.member()?;
         let has_promised = member.paxos.promised.is_some() && member.ending.report.is_some();
 
-        // A renewal just before the own value would make that cautious, and so prolong the holds of dead machines. If no
-        // member is lost, the holders matter more: among stalls, the promises take seconds.
+        // A renewal just before the own value would make that cautious, and so prolong the holds of dead machines.
         let is_collecting =
-            member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting)
-                && member.keep(&self.node) != member.all();
+            member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting);
 
         let Renewers { positions, are_too_few, .. } = member.ending.renewers;
         (has_promised && !is_collecting && !are_too_few).then_some(positions)
