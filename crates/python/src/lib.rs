@@ -3,7 +3,7 @@
 //! Three rules keep it from hanging its program:
 //!
 //! - One thread runs all calls, and never touches Python. It needs no interpreter, so calls also work at exit.
-//! - No function waits. It starts a [`task::Task`], which rings a [`bell::Bell`], and Python waits for that. Python runs
+//! - No function waits. It starts a `Task`, which rings a `Bell`, and Python waits for that. Python runs
 //!   signal handlers only between its instructions, so none of them interrupts the holder of a mutex.
 //! - Everything belongs to one process. A forked child forgets what it has inherited, and starts again.
 
