@@ -3,7 +3,6 @@
 import asyncio
 import json
 import sys
-import time
 from itertools import cycle
 from typing import Any, cast
 
@@ -13,6 +12,7 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 
 from roundelay import aio
 
+from .timing import calls_per_second
 from .trial import verify
 
 PAYLOAD = b"x" * 100
@@ -70,19 +70,14 @@ async def rate(system: str, callers: int, seconds: float, work: str, addresses: 
     pairs = [(next(stores), f"v/{number:06}") for number in range(callers)]
     versions = await asyncio.gather(*(store.get(key) for store, key in pairs))
 
-    async def repeat(store: Roundelay | Etcd, key: str, version: object) -> int:
-        calls = 0
-        while not calls or time.perf_counter() < began + seconds:
-            if work == "swap":
-                version = await store.swap(key, version)
-            else:
-                await (store.set(key) if work == "set" else store.get(key))
-            calls += 1
-        return calls
+    async def call(caller: int) -> None:
+        store, key = pairs[caller]
+        if work == "swap":
+            versions[caller] = await store.swap(key, versions[caller])
+        else:
+            await (store.set(key) if work == "set" else store.get(key))
 
-    began = time.perf_counter()
-    calls = await asyncio.gather(*(repeat(*pair, it) for pair, it in zip(pairs, versions, strict=True)))
-    return sum(calls) / (time.perf_counter() - began)
+    return await calls_per_second(callers, seconds, call)
 
 
 def _encode(fields: dict[int, bytes | int]) -> bytes:

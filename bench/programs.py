@@ -8,20 +8,18 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from itertools import cycle, islice
-from typing import Any, TypeAlias
+from typing import Any
 
 import roundelay
 from roundelay import aio
 
+from .timing import Call, calls_per_second
 from .trial import Figures, verify
 
 PAYLOAD = b"x" * 100
 CALLERS = 64
 SECONDS = 1.5
 BACKLOG = 20_000
-
-#: Makes one call for the caller with this number.
-Call: TypeAlias = Callable[[int], Awaitable[object]]
 
 
 class Programs:
@@ -166,16 +164,7 @@ class Programs:
         }
 
     async def _rate(self, callers: int, call: Call) -> float:
-        async def repeat(caller: int) -> int:
-            calls = 0
-            while not calls or time.perf_counter() < began + self._seconds:
-                await call(caller)
-                calls += 1
-            return calls
-
-        began = time.perf_counter()
-        calls = await asyncio.gather(*map(repeat, range(callers)))
-        return sum(calls) / (time.perf_counter() - began)
+        return await calls_per_second(callers, self._seconds, call)
 
 
 async def _drain(take: Callable[[], Awaitable[int]], count: int) -> float:

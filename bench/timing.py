@@ -1,12 +1,17 @@
 """The time of short operations, and the processor time of servers."""
 
+import asyncio
 import os
 import statistics
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
+from typing import TypeAlias
 
 from .trial import Server, Trial, verify
+
+#: Makes one call for the caller with this number.
+Call: TypeAlias = Callable[[int], Awaitable[object]]
 
 
 def median_ms(operation: Callable[[], object], count: int) -> float:
@@ -42,3 +47,18 @@ def meter(servers: Sequence[Server], work: Callable[[], None]) -> tuple[float, f
 
     elapsed = time.monotonic() - began
     return sum(server.processor_time() for server in servers) - before, elapsed
+
+
+async def calls_per_second(callers: int, seconds: float, call: Call) -> float:
+    """Each caller repeats its call without a pause, and makes at least one."""
+
+    async def repeat(caller: int) -> int:
+        calls = 0
+        while not calls or time.perf_counter() < began + seconds:
+            await call(caller)
+            calls += 1
+        return calls
+
+    began = time.perf_counter()
+    calls = await asyncio.gather(*map(repeat, range(callers)))
+    return sum(calls) / (time.perf_counter() - began)
