@@ -2,7 +2,7 @@
 
 use super::{on_fleet, under_load};
 use crate::{
-    fleet::{Setup, Storage},
+    fleet::{Setup, Storage, connect},
     judge::Excuse,
     millis, secs,
     trial::Trial,
@@ -141,4 +141,30 @@ fn force_works_right_after_another_member_has_started() {
         fleet.force(0, ForceRequest { dead, ..<_>::default() }).unwrap();
         fleet.lock(1, "recovered");
     });
+}
+
+/// The last member knows the decided view, but the only copy of its last message was on the lost disk.
+#[test]
+fn force_follows_a_view_whose_cut_is_lost() {
+    let mut recoveries = 0;
+    for delay in [700, 800, 900].map(millis) {
+        on_fleet(Setup { latency: millis(20), ..Setup::of(3) }, |fleet| {
+            let _leave = fleet.leave(0);
+            fleet.wait(delay);
+            fleet.cut_link(1, 2);
+            let _send = fleet.spawn(2, async { drop(connect().await.send("lost").await) });
+            fleet.wait(secs(15));
+
+            fleet.erase(2);
+            fleet.heal();
+            [0, 2].into_iter().for_each(|at| fleet.start(at));
+            fleet.wait(secs(25));
+            if let Some((at, request)) = (0..3).find_map(|at| fleet.advised_force(at)) {
+                recoveries += 1;
+                fleet.force(at, request).unwrap();
+            }
+            fleet.send(1, "afterwards");
+        });
+    }
+    assert!(recoveries > 0);
 }

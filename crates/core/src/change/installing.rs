@@ -7,12 +7,13 @@ use super::{
     validity::{follows, is_consistent},
 };
 use crate::{
-    id::NodeId,
+    id::{Name, NodeId},
     mutation::Mutation,
     time::Time,
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
 };
+use alloc::collections::BTreeSet;
 
 impl ViewChange {
     pub(super) fn on_decided(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
@@ -289,6 +290,7 @@ impl ViewChange {
     pub(super) fn on_cut_missing(&mut self, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Member(member) } = self else { return };
         let Some(value) = member.paxos.decided().cloned() else { return };
+        member.ending.lacks_cut = true;
 
         // An unreachable member may still have the messages.
         if !value.view.peers(node.id).iter().all(|id| node.links.trusted.contains(id)) {
@@ -298,11 +300,30 @@ impl ViewChange {
 
         // The requests so far may have been lost in a partition, or have been for another cut.
         let missing_since = *member.ending.missing_since.get_or_insert(cx.now());
-        if cx.now().since(missing_since) < node.config.patience {
-            return;
+        if cx.now().since(missing_since) >= node.config.patience {
+            self.give_up_cut(value, cx);
         }
+    }
 
-        let was_mute = member.mute;
+    /// Lets a recovery begin in the decided view, if only its dead members can have the rest of its cut (V9). Other
+    /// nodes know that view already, so the operator names its members.
+    pub(super) fn skip_lost_cut(&mut self, dead: &[Name], cx: &mut Cx<'_>) {
+        let Some(member) = self.member().filter(|member| member.ending.lacks_cut) else { return };
+        let Some(value) = member.paxos.decided().cloned() else { return };
+
+        let dead: BTreeSet<NodeId> = dead.iter().map(Name::id).collect();
+        let mut unreachable: BTreeSet<NodeId> =
+            value.view.peers(self.node.id).iter().copied().collect();
+        unreachable.retain(|id| !self.node.links.trusted.contains(id));
+
+        if !dead.is_empty() && dead == unreachable {
+            self.give_up_cut(value, cx);
+        }
+    }
+
+    /// Enters the decided view without its cut, like a member that has restarted.
+    fn give_up_cut(&mut self, value: Value, cx: &mut Cx<'_>) {
+        let was_mute = self.member().is_some_and(|member| member.mute);
         self.cancel_force(cx);
         if !was_mute {
             cx.emit(Event::Out { left: false, slow: false });

@@ -127,6 +127,8 @@ impl ViewChange {
 
     /// Starts a recovery without a quorum, whose view gets at least the number `least` (V9).
     pub(crate) fn force(&mut self, names: &[Name], least: u64, cx: &mut Cx<'_>) {
+        self.skip_lost_cut(names, cx);
+
         match &mut self.role {
             Role::Member(member) => member.on_force(names, least, &mut self.node, cx),
             _ => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
