@@ -582,3 +582,24 @@ fn unfit_observer_leaves_a_free_place_alone() {
         });
     }
 }
+
+/// Each round trip takes two seconds, so a hold cannot afford to repeat many of them.
+#[test]
+fn holds_outlast_a_view_change_among_starved_members() {
+    // The stops fall on all parts of the period of two seconds.
+    for delay in [0, 500, 1000, 1500].map(millis) {
+        on_fleet(Setup { latency: millis(20), ..Setup::of(4) }, |fleet| {
+            let holders = [0, 1, 2].map(|at| fleet.hold(at, &format!("service{at}")));
+            fleet.wait(secs(3));
+            for (at, pause) in [380, 590, 170, 0].into_iter().enumerate() {
+                fleet.starve(at);
+                fleet.wait(millis(pause));
+            }
+            fleet.wait(secs(20) + delay);
+
+            fleet.terminate(3);
+            fleet.wait(secs(20));
+            assert!(!fleet.has_member(3) && holders.iter().all(Program::is_running), "{delay:?}");
+        });
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::holds::MemberHolds;
 use crate::group::route::{Callee, Route, Timed};
+use futures_util::Stream;
 use roundelay_agent_core::{attempt::HoldIds, readiness::Need};
 use roundelay_client::api::{unavailable, v1};
 use std::{sync::Arc, time::Duration};
@@ -9,6 +10,9 @@ use tonic::Status;
 
 /// How long a call waits for one member before it asks another one, too.
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The ids of some holds, and the answer to their renewal.
+pub(super) type Renewal = Timed<(Vec<u64>, v1::RenewHoldsResponse)>;
 
 #[derive(Clone)]
 pub(crate) struct HoldCalls(pub(crate) Arc<MemberHolds>);
@@ -24,13 +28,13 @@ impl HoldCalls {
         self.route().call_any(PATIENCE, renew).await
     }
 
-    /// Renews the holds that `list` returns for each attempt. The answer includes that list.
+    /// Renews the holds that `list` returns for each attempt. Returns the first answer, and those that will follow.
     pub(super) async fn renew_all(
         &self,
         patience: Duration,
-        list: impl Fn() -> Vec<u64>,
-    ) -> Result<Timed<(Vec<u64>, v1::RenewHoldsResponse)>, Status> {
-        let renew = |callee| {
+        list: impl Fn() -> Vec<u64> + Copy,
+    ) -> Result<(Renewal, impl Stream<Item = Renewal>), Status> {
+        let renew = move |callee| {
             let ids = list();
             let request = v1::RenewHoldsRequest { holds: ids.clone() };
             async move {
@@ -41,7 +45,7 @@ impl HoldCalls {
                 Ok((ids, answer))
             }
         };
-        self.route().call_any(patience, renew).await
+        self.route().call_until_answer(patience, renew).await
     }
 
     /// Returns when the group has none of these holds.

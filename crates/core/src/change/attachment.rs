@@ -68,13 +68,17 @@ impl ViewChange {
     pub(crate) fn renewers(&self) -> Option<u64> {
         let member = self.member()?;
         let has_promised = member.paxos.promised.is_some() && member.ending.report.is_some();
-
-        // A renewal just before the own value would make that cautious, and so prolong the holds of dead machines.
-        let is_collecting =
-            member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting);
-
         let Renewers { positions, are_too_few, .. } = member.ending.renewers;
-        (has_promised && !is_collecting && !are_too_few).then_some(positions)
+        if !has_promised || are_too_few {
+            return None;
+        }
+
+        // A renewal just before the own value would make that cautious, and so prolong the holds of dead machines. So
+        // it needs all members, which makes caution needless.
+        if member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting) {
+            return Some(member.all()).filter(|all| member.keep(&self.node) == *all);
+        }
+        Some(positions)
     }
 
     /// Notes for all later values that this member has renewed holds ahead (L18).

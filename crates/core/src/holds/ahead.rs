@@ -8,6 +8,9 @@
 //!   has the table of the value, and names its survivors. These keep their timers in the next view, and newcomers take
 //!   them over (L10).
 //! * A value that is computed later is *cautious*: the timers start again when its view begins.
+//!
+//! A renewal that all members answer needs no such caution, because it restarts the timer of every possible survivor.
+//! So a wedged member also answers an ordinary renewal, and the wedge costs the holders no round trip.
 
 use super::{
     hold::{Hold, HoldId},
@@ -62,7 +65,7 @@ impl Holds {
         };
         let needed = if self.omits(Mutation::IgnoresNamedMembers) { 0 } else { needed };
 
-        if !self.omits(Mutation::ForgetsRenewalsAhead) {
+        if needed != members.all() && !self.omits(Mutation::ForgetsRenewalsAhead) {
             self.notices.push_back(Notice::RenewedAhead);
         }
 

@@ -93,9 +93,14 @@ impl Exchange {
         (members.all() & !self.awaited).count_ones() as usize >= members.view.majority()
     }
 
+    /// Returns whether a reply belongs to this exchange, and is the first of its member.
+    pub(super) fn awaits(&self, from: usize, number: u64) -> bool {
+        number == self.number && contains(self.awaited, from)
+    }
+
     /// Counts a reply, and returns whether this exchange has waited for it.
     pub(super) fn on_reply(&mut self, from: usize, number: u64) -> bool {
-        let is_awaited = number == self.number && contains(self.awaited, from);
+        let is_awaited = self.awaits(from, number);
         if is_awaited {
             self.awaited &= !(1 << from);
         }

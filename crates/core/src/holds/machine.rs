@@ -353,7 +353,11 @@ impl Holds {
         match message.body {
             Body::AskTable => self.on_ask_table(from, members, cx),
             Body::Table { table, is_complete } => self.on_table(from, &table, is_complete),
-            body @ (Body::RenewAhead { .. } | Body::RenewedAhead { .. }) => {
+            body @ (Body::RenewAhead { .. } | Body::RenewedAhead { .. } | Body::Renewed { .. }) => {
+                self.on_exchange_message(from, body, cx);
+            }
+            // L18: this renewal needs all members, so its sender need not be wedged yet.
+            body @ Body::Renew { .. } if self.renewers.is_some() => {
                 self.on_exchange_message(from, body, cx);
             }
             body if self.open().is_some() => self.on_exchange_message(from, body, cx),

@@ -27,6 +27,8 @@ pub(super) struct Renewals {
     /// The size of these requests, for [`WAITING_MAX`].
     size: usize,
     pub(super) batch: Option<Batch>,
+    /// The exchange that the wedge has interrupted. It may still get all replies, sooner than its successor (L18).
+    interrupted: Option<Batch>,
     /// The next exchange does not begin earlier, so that one serves many clients.
     not_before: Time,
 }
@@ -47,16 +49,28 @@ impl Renewals {
         self.waiting.is_empty() && self.batch.is_none()
     }
 
-    pub(super) fn cancel(&mut self, ticket: Ticket) {
+    /// Drops a request, and returns whether it was open. An exchange without requests would only delay the next one.
+    pub(super) fn cancel(&mut self, ticket: Ticket) -> bool {
         if let Some(ids) = self.waiting.remove(&ticket) {
             self.size -= ids.len() + 1;
-        } else if let Some(batch) = &mut self.batch {
-            batch.requests.remove(&ticket);
+            return true;
         }
+
+        let ids = self.batch.as_mut().and_then(|batch| batch.requests.remove(&ticket));
+        self.batch.take_if(|batch| batch.requests.is_empty());
+        ids.is_some()
     }
 
-    /// Lets the requests of an exchange that cannot complete wait for the next one.
+    /// Like [`Self::interrupt`], but the replies that are on their way still count.
+    pub(super) fn wedge(&mut self) {
+        let interrupted = self.batch.clone();
+        self.interrupt();
+        self.interrupted = interrupted;
+    }
+
+    /// Lets the requests of an exchange that may not complete wait for the next one.
     pub(super) fn interrupt(&mut self) {
+        self.interrupted = None;
         for (ticket, ids) in self.batch.take().into_iter().flat_map(|batch| batch.requests) {
             self.push(ticket, ids);
         }
@@ -68,11 +82,11 @@ impl Renewals {
     }
 
     pub(super) fn on_renewed(&mut self, from: usize, number: u64, refused: &[HoldId]) {
-        if let Some(batch) = &mut self.batch
-            && batch.exchange.on_reply(from, number)
-        {
-            for id in refused {
-                batch.accepted.remove(id);
+        for batch in self.batch.iter_mut().chain(&mut self.interrupted) {
+            if batch.exchange.on_reply(from, number) {
+                for id in refused {
+                    batch.accepted.remove(id);
+                }
             }
         }
     }
@@ -84,8 +98,9 @@ impl Renewals {
         refused: &[HoldId],
         named: u64,
     ) {
-        // A member names ever more positions, so those of an earlier exchange still apply.
-        if let Some(needed) = self.batch.as_mut().and_then(|batch| batch.needed.as_mut()) {
+        if let Some(Batch { exchange, needed: Some(needed), .. }) = &mut self.batch
+            && exchange.awaits(from, number)
+        {
             *needed |= named;
             self.on_renewed(from, number, refused);
         }
@@ -111,7 +126,13 @@ impl Holds {
     /// Restarts the timers for the member at `from`, which may be this one. A late copy only delays an expiry.
     pub(super) fn on_renew(&mut self, from: usize, number: u64, ids: &[HoldId], cx: &mut Cx<'_>) {
         let refused = self.restart_timers(ids, cx.now());
-        self.reply(from, Body::Renewed { number, refused }, cx);
+        let Some(members) = self.role.members() else { return };
+
+        if from == members.me {
+            self.renewals.on_renewed(from, number, &refused);
+        } else {
+            members.send(1 << from, Body::Renewed { number, refused }, cx);
+        }
     }
 
     /// Restarts the timers of these holds, and returns those whose deadlines must not be extended.
@@ -130,6 +151,7 @@ impl Holds {
 
     /// Ends a complete exchange, and begins the next one. In a group of one, that is complete at once.
     pub(super) fn advance_renewals(&mut self, members: &Members, cx: &mut Cx<'_>) {
+        self.finish_interrupted_renewals(cx);
         self.finish_renewals(members, cx);
         if self.is_stalled {
             self.abandon_renewals(cx);
@@ -197,9 +219,22 @@ impl Holds {
         };
         let Some(batch) = self.renewals.batch.take_if(is_complete) else { return };
 
-        for (ticket, ids) in batch.requests {
+        self.answer_renewals(&batch, cx);
+    }
+
+    fn finish_interrupted_renewals(&mut self, cx: &mut Cx<'_>) {
+        let is_complete = |batch: &mut Batch| batch.exchange.has_all_replies();
+        let Some(mut batch) = self.renewals.interrupted.take_if(is_complete) else { return };
+
+        // An answer to an empty request would tell its client that the table of this member is current.
+        batch.requests.retain(|ticket, ids| !ids.is_empty() && self.renewals.cancel(*ticket));
+        self.answer_renewals(&batch, cx);
+    }
+
+    fn answer_renewals(&self, batch: &Batch, cx: &mut Cx<'_>) {
+        for (ticket, ids) in &batch.requests {
             let results = ids.iter().map(|id| self.renewal_of(*id, batch.accepted.contains(id)));
-            answer(ticket, Answer::Renewed(results.collect()), cx);
+            answer(*ticket, Answer::Renewed(results.collect()), cx);
         }
     }
 

@@ -89,7 +89,7 @@ impl Holds {
     pub(crate) fn wedge(&mut self) {
         if let Role::Member { is_wedged, .. } = &mut self.role {
             *is_wedged = true;
-            self.renewals.interrupt();
+            self.renewals.wedge();
         }
     }
 

@@ -2,10 +2,10 @@
 
 use super::{GROUP_TIMEOUT, Policy, Route};
 use crate::group::observer::no_member;
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use futures_util::{Stream, StreamExt as _, stream::FuturesUnordered};
 use roundelay_agent_core::timing::RETRY_STEP;
 use roundelay_client::{api::Failure, boot, connection::Client};
-use std::{pin::pin, time::Duration};
+use std::{future::ready, pin::pin, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
@@ -34,8 +34,20 @@ impl Route {
     where
         F: Future<Output = Result<T, Status>>,
     {
-        let call = &call;
-        let attempt = |turn| async move {
+        let (answer, _) = self.call_until_answer(patience, &call).await?;
+        Ok(answer)
+    }
+
+    /// Like [`Self::call_any`], but also returns the answers that the other open attempts will get.
+    pub(crate) async fn call_until_answer<T, F>(
+        &self,
+        patience: Duration,
+        call: impl Fn(Callee) -> F + Copy,
+    ) -> Result<(Timed<T>, impl Stream<Item = Timed<T>>), Status>
+    where
+        F: Future<Output = Result<T, Status>>,
+    {
+        let attempt = move |turn| async move {
             let callee = self.callee(turn).await.ok_or_else(no_member)?;
             let asked = boot::now();
             Ok::<_, Status>(Timed { asked, answer: call(callee).await? })
@@ -59,7 +71,10 @@ impl Route {
                     Some(answer) = attempts.next() => answer,
                 };
                 match answer {
-                    Ok(Ok(answer)) => return Ok(answer),
+                    Ok(Ok(answer)) => {
+                        let later = attempts.filter_map(|it| ready(it.ok().and_then(Result::ok)));
+                        return Ok((answer, later));
+                    }
                     Ok(Err(error)) if !Policy::Idempotent.repeats(Failure::of(&error)) => {
                         return Err(error);
                     }
