@@ -73,12 +73,11 @@ impl ViewChange {
             return None;
         }
 
-        // A renewal just before the own value would make that cautious, and so prolong the holds of dead machines. So
-        // it needs all members, which makes caution needless.
-        if member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting) {
-            return Some(member.all()).filter(|all| member.keep(&self.node) == *all);
-        }
-        Some(positions)
+        // A renewal ahead just before the own value would make that cautious, and so prolong the holds of dead machines.
+        // Until the value exists, only a renewal at all members counts.
+        let is_collecting =
+            member.paxos.proposer.as_ref().is_some_and(|it| it.phase == Phase::Collecting);
+        Some(if is_collecting { member.all() } else { positions })
     }
 
     /// Notes for all later values that this member has renewed holds ahead (L18).

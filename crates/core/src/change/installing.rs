@@ -290,7 +290,7 @@ impl ViewChange {
     pub(super) fn on_cut_missing(&mut self, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Member(member) } = self else { return };
         let Some(value) = member.paxos.decided().cloned() else { return };
-        member.ending.lacks_cut = true;
+        member.ending.unanswered_since.get_or_insert(cx.now());
 
         // An unreachable member may still have the messages.
         if !value.view.peers(node.id).iter().all(|id| node.links.trusted.contains(id)) {
@@ -305,11 +305,17 @@ impl ViewChange {
         }
     }
 
-    /// Lets a recovery begin in the decided view, if only its dead members can have the rest of its cut (V9). Other
-    /// nodes know that view already, so the operator names its members.
+    /// Lets a recovery begin in the decided view, if only its dead members can have the rest of its cut (V9). The other
+    /// agents know that view already, and advise the operator by it.
     pub(super) fn skip_lost_cut(&mut self, dead: &[Name], cx: &mut Cx<'_>) {
-        let Some(member) = self.member().filter(|member| member.ending.lacks_cut) else { return };
+        let Some(member) = self.member() else { return };
         let Some(value) = member.paxos.decided().cloned() else { return };
+
+        // In this time, a reachable member would have fetched the cut from one that only it hears.
+        let has_waited = |since| cx.now().since(since) >= self.node.config.patience;
+        if !member.ending.unanswered_since.is_some_and(has_waited) {
+            return;
+        }
 
         let dead: BTreeSet<NodeId> = dead.iter().map(Name::id).collect();
         let mut unreachable: BTreeSet<NodeId> =

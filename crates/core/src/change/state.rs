@@ -186,8 +186,8 @@ pub(super) struct Ending {
     pub(super) turn: Option<Time>,
     /// The number of failed ballots of this member.
     pub(super) failures: u32,
-    /// Whether no member has answered the requests for messages of the decided cut.
-    pub(super) lacks_cut: bool,
+    /// Since when the reachable members have not answered the requests for messages of the decided cut.
+    pub(super) unanswered_since: Option<Time>,
     /// Since when messages of the decided cut are missing although all holders are reachable (V6).
     pub(super) missing_since: Option<Time>,
     /// The report for every ballot (V2).

@@ -65,7 +65,12 @@ impl Holds {
         };
         let needed = if self.omits(Mutation::IgnoresNamedMembers) { 0 } else { needed };
 
-        if needed != members.all() && !self.omits(Mutation::ForgetsRenewalsAhead) {
+        // If the renewal needs all members anyway, each survivor has a restarted timer. No value has to be cautious then,
+        // so this member does not vouch for one.
+        if needed == members.all() {
+            return self.on_renew(from, number, ids, cx);
+        }
+        if !self.omits(Mutation::ForgetsRenewalsAhead) {
             self.notices.push_back(Notice::RenewedAhead);
         }
 

@@ -81,6 +81,11 @@ impl Exchange {
         each(self.awaited).map(|position| members.view.members[position].id).collect()
     }
 
+    /// Returns the message, if this position has not replied to it.
+    pub(super) fn question_for(&self, position: usize) -> Option<Body> {
+        contains(self.awaited, position).then(|| self.body.clone())
+    }
+
     pub(super) fn has_all_replies(&self) -> bool {
         self.awaited == 0
     }
@@ -93,7 +98,7 @@ impl Exchange {
         (members.all() & !self.awaited).count_ones() as usize >= members.view.majority()
     }
 
-    /// Returns whether a reply belongs to this exchange, and is the first of its member.
+    /// Returns whether a reply belongs to this exchange, and is the first of its member that counts.
     pub(super) fn awaits(&self, from: usize, number: u64) -> bool {
         number == self.number && contains(self.awaited, from)
     }

@@ -392,6 +392,11 @@ impl Holds {
         }
         if let Some(batch) = &mut self.renewals.batch {
             batch.exchange.on_tick(&members, cx);
+
+            // This member may not have vouched for its own renewal yet (L18).
+            if let Some(question) = batch.exchange.question_for(members.me) {
+                self.on_exchange_message(members.me, question, cx);
+            }
         }
         if let Some(exchange) = self.timer_exchange.as_mut().filter(|_| is_open) {
             exchange.on_tick(&members, cx);

@@ -40,8 +40,24 @@ pub(super) struct Batch {
     requests: BTreeMap<Ticket, Vec<HoldId>>,
     /// The holds that no member has refused so far.
     accepted: BTreeSet<HoldId>,
-    /// For a renewal ahead, the members that the replies have named (L18).
-    needed: Option<u64>,
+    /// Set for a renewal ahead (L18).
+    ahead: Option<Ahead>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Ahead {
+    /// The members that the replies have named.
+    needed: u64,
+    /// The members that have restarted their timers without vouching for the next view. They are asked again.
+    restarted: u64,
+}
+
+impl Batch {
+    fn note_refusals(&mut self, refused: &[HoldId]) {
+        for id in refused {
+            self.accepted.remove(id);
+        }
+    }
 }
 
 impl Renewals {
@@ -49,7 +65,7 @@ impl Renewals {
         self.waiting.is_empty() && self.batch.is_none()
     }
 
-    /// Drops a request, and returns whether it was open. An exchange without requests would only delay the next one.
+    /// Drops a request, and returns whether it was open.
     pub(super) fn cancel(&mut self, ticket: Ticket) -> bool {
         if let Some(ids) = self.waiting.remove(&ticket) {
             self.size -= ids.len() + 1;
@@ -57,6 +73,7 @@ impl Renewals {
         }
 
         let ids = self.batch.as_mut().and_then(|batch| batch.requests.remove(&ticket));
+        // An exchange without requests would only delay the next one.
         self.batch.take_if(|batch| batch.requests.is_empty());
         ids.is_some()
     }
@@ -82,12 +99,13 @@ impl Renewals {
     }
 
     pub(super) fn on_renewed(&mut self, from: usize, number: u64, refused: &[HoldId]) {
-        for batch in self.batch.iter_mut().chain(&mut self.interrupted) {
-            if batch.exchange.on_reply(from, number) {
-                for id in refused {
-                    batch.accepted.remove(id);
-                }
-            }
+        let mut batches = self.batch.iter_mut().chain(&mut self.interrupted);
+        let Some(batch) = batches.find(|it| it.exchange.awaits(from, number)) else { return };
+
+        batch.note_refusals(refused);
+        match &mut batch.ahead {
+            Some(ahead) => ahead.restarted |= 1 << from,
+            None => _ = batch.exchange.on_reply(from, number),
         }
     }
 
@@ -98,11 +116,12 @@ impl Renewals {
         refused: &[HoldId],
         named: u64,
     ) {
-        if let Some(Batch { exchange, needed: Some(needed), .. }) = &mut self.batch
-            && exchange.awaits(from, number)
+        if let Some(batch) = &mut self.batch
+            && let Some(ahead) = &mut batch.ahead
+            && batch.exchange.on_reply(from, number)
         {
-            *needed |= named;
-            self.on_renewed(from, number, refused);
+            ahead.needed |= named;
+            batch.note_refusals(refused);
         }
     }
 
@@ -188,7 +207,7 @@ impl Holds {
 
         let exchange = Exchange::begin(number, body.clone(), members, cx);
         self.renewals.batch =
-            Some(Batch { exchange, requests, accepted, needed: is_ahead.then_some(0) });
+            Some(Batch { exchange, requests, accepted, ahead: is_ahead.then(Ahead::default) });
         self.on_exchange_message(members.me, body, cx);
     }
 
@@ -213,8 +232,11 @@ impl Holds {
         // and B were enough, the holder would extend its deadline while C's timer runs on. C would
         // then close and end the hold before that deadline.
         let by_majority = self.omits(Mutation::RenewedByMajority);
-        let is_complete = |Batch { exchange, needed, .. }: &mut Batch| match needed {
-            Some(needed) => exchange.has_majority(members) && exchange.has_replies_of(*needed),
+        let is_complete = |Batch { exchange, ahead, .. }: &mut Batch| match *ahead {
+            Some(Ahead { needed, restarted }) => {
+                exchange.has_replies_of(!restarted)
+                    || (exchange.has_majority(members) && exchange.has_replies_of(needed))
+            }
             None => exchange.is_complete(members, by_majority),
         };
         let Some(batch) = self.renewals.batch.take_if(is_complete) else { return };
@@ -226,7 +248,7 @@ impl Holds {
         let is_complete = |batch: &mut Batch| batch.exchange.has_all_replies();
         let Some(mut batch) = self.renewals.interrupted.take_if(is_complete) else { return };
 
-        // An answer to an empty request would tell its client that the table of this member is current.
+        // An empty request asks whether the table is current. As in `take_requests`, it waits for the next view.
         batch.requests.retain(|ticket, ids| !ids.is_empty() && self.renewals.cancel(*ticket));
         self.answer_renewals(&batch, cx);
     }
