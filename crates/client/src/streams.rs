@@ -12,7 +12,7 @@ mod predecessor;
 mod progress;
 pub mod rumors;
 
-pub use inbox::{Inbox, Progress, Ticket};
+pub use inbox::{Inbox, Progress, Streamed, Ticket};
 pub use place::{Durability, Place, Update, subscription_name};
 pub use position::Position;
 

@@ -29,7 +29,7 @@ use retries::Retries;
 use roundelay_client::{
     api::v1::listen_request::{Start, Topics},
     link::{Link, Patience, Policy},
-    streams::{BATCH_MAX, Place, Position, order, rumors},
+    streams::{BATCH_MAX, Inbox, Place, Position, order, rumors},
 };
 use roundelay_program::{Shutdown, output::Output};
 use skips::Skips;
@@ -208,12 +208,12 @@ impl<'a> Command<'a> {
             output,
             stop,
             shows_topic,
+            inbox: Inbox::new(place.is_some()),
             place,
             batches,
             remaining: receive.count.unwrap_or(u64::MAX),
             is_once: source.is_once(),
             coverage,
-            has_untold_gap: false,
         };
         let mut consume = pin!(async {
             match &handler {

@@ -52,6 +52,16 @@ impl RumorId {
         let sequences = sequences(rumor.sequence, rumor.payload.len());
         Some(Self { instance: to_instance(&rumor.instance)?, sequences })
     }
+
+    /// Covers all rumors up to another one, too. Returns false if that has another publisher.
+    pub(crate) fn extend_to(&mut self, other: &Self) -> bool {
+        let is_same_publisher = self.instance == other.instance;
+        if is_same_publisher {
+            let Range { start, end } = self.sequences;
+            self.sequences = start.min(other.sequences.start)..end.max(other.sequences.end);
+        }
+        is_same_publisher
+    }
 }
 
 impl std::fmt::Display for RumorId {

@@ -2,6 +2,7 @@
 
 use super::{
     Position, Progress,
+    inbox::Step,
     journal::{Journal, if_found},
     ledger::Ledger,
     position::decode,
@@ -212,7 +213,7 @@ impl Place {
     }
 
     /// Notes that the subscriber is about to apply a rumor.
-    pub fn begin(&mut self, rumor: &v1::Rumor) {
+    fn begin(&mut self, rumor: &v1::Rumor) {
         if self.ledger.version(&rumor.topic).is_none() {
             self.note_change(rumor);
         }
@@ -220,19 +221,27 @@ impl Place {
     }
 
     /// Notes that the subscriber has applied a rumor.
-    pub fn finish(&mut self, rumor: &v1::Rumor) {
+    fn finish(&mut self, rumor: &v1::Rumor) {
         self.ledger.finish(rumor);
         self.note_change(rumor);
     }
 
     /// Notes the progress of an inbox. Returns the position to [save](Self::save), unless that would change nothing.
     pub fn advance(&mut self, progress: Progress, durability: Durability) -> Option<Position> {
-        progress.finished.iter().for_each(|value| self.finish(value));
-        progress.begun.iter().for_each(|value| self.begin(value));
+        for step in &progress.steps {
+            match step {
+                Step::Begin(value) => self.begin(value),
+                Step::Finish(value) => self.finish(value),
+            }
+        }
+
+        let needs_sync = durability == Durability::Now && self.journal.lacks_sync;
+        if progress.position.is_none() && self.changed.is_empty() && !needs_sync {
+            return None;
+        }
 
         let earlier = || self.committed.borrow().clone().or_else(|| self.saved.clone());
         let position = progress.position.or_else(earlier)?;
-        let needs_sync = durability == Durability::Now && self.journal.lacks_sync;
         (needs_sync || !self.has_saved(&position)).then_some(position)
     }
 
@@ -241,15 +250,7 @@ impl Place {
         self.commit(update)
     }
 
-    /// Saves the values that have begun, at the previous position.
-    pub fn save_values(&mut self) -> CallResult<()> {
-        let position = self.committed.borrow().clone().filter(|_| !self.changed.is_empty());
-        let Some(position) = position else { return Ok(()) };
-
-        self.save(position, Durability::Now)
-    }
-
-    pub fn has_saved(&self, position: &Position) -> bool {
+    fn has_saved(&self, position: &Position) -> bool {
         self.changed.is_empty() && self.committed.borrow().as_ref() == Some(position)
     }
 

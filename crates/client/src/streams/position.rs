@@ -21,15 +21,15 @@ pub enum Position {
 
 impl Position {
     /// Moves back, so that a reader gets its unfinished items again: these rumors, or all messages from this one on.
-    pub fn before<'a>(
+    pub(super) fn before(
         &self,
-        rumors: impl Iterator<Item = &'a v1::Rumor>,
+        rumors: impl Iterator<Item = RumorId>,
         message: Option<&v1::Message>,
     ) -> CallResult<Self> {
         Ok(match (self, message) {
             (Self::Cursor(cursor), _) => {
                 let mut cursor = decode(cursor)?;
-                rumors.filter_map(RumorId::of).for_each(|id| cursor.rewind(&id));
+                rumors.for_each(|id| cursor.rewind(&id));
                 Self::Cursor(cursor.encode())
             }
             (Self::Order(after), Some(first)) => {

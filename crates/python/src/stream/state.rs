@@ -168,6 +168,8 @@ impl State {
         if !take(&mut self.is_save_wanted) {
             return Ok(None);
         }
+
+        self.inbox.begin(1);
         Ok(Some((self.inbox.progress()?, self.changes)))
     }
 
@@ -177,9 +179,7 @@ impl State {
 
     /// Returns the progress of a closed stream, which begins no further value.
     pub(super) fn last_progress(&mut self) -> CallResult<Progress> {
-        let mut progress = self.inbox.progress()?;
-        progress.begun = None;
-        Ok(progress)
+        self.inbox.progress()
     }
 
     /// Returns the end for the readers, once they have taken all entries and their progress is saved.

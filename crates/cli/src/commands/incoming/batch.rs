@@ -8,7 +8,7 @@ use roundelay_client::{
         cursor::RumorId,
         v1::{self, delivery::Kind},
     },
-    streams::{self, Notice},
+    streams::{self, Notice, Streamed},
 };
 use roundelay_program::output::{Lines, Report, Rumor, text_and_base64};
 
@@ -35,15 +35,21 @@ impl From<streams::Item> for Item {
     }
 }
 
-impl Item {
-    pub(super) fn rumor(&self) -> Option<&v1::Rumor> {
+impl Streamed for Item {
+    fn rumor(&self) -> Option<&v1::Rumor> {
         if let Self::Rumor(rumor) = self { Some(rumor) } else { None }
     }
 
-    pub(super) fn message(&self) -> Option<&v1::Message> {
+    fn message(&self) -> Option<&v1::Message> {
         if let Self::Message(message) = self { Some(message) } else { None }
     }
 
+    fn notice(&self) -> Option<&Notice> {
+        if let Self::Notice(notice) = self { Some(notice) } else { None }
+    }
+}
+
+impl Item {
     pub(super) fn is_notice(&self) -> bool {
         matches!(self, Self::Notice(_))
     }

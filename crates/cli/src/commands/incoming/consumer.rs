@@ -9,10 +9,7 @@ use super::{
     batch::{Batch, Item, NEW_GROUP},
 };
 use crate::args::receive::Receive;
-use roundelay_client::{
-    api::v1,
-    streams::{Notice, Place, Position},
-};
+use roundelay_client::streams::{Durability, Inbox, Notice, Place, Progress};
 use roundelay_program::{Shutdown, output::Output};
 use tokio::{sync::mpsc, time::sleep};
 
@@ -23,14 +20,13 @@ pub(super) struct Consumer<'a> {
     /// Whether the text for people names the topic of each message.
     pub(super) shows_topic: bool,
     pub(super) place: Option<Place>,
+    pub(super) inbox: Inbox<Item>,
     pub(super) batches: mpsc::Receiver<Batch>,
     /// The number of messages after which the command exits.
     pub(super) remaining: u64,
     /// Whether the source ends with the messages that the agent has now.
     pub(super) is_once: bool,
     pub(super) coverage: Coverage,
-    /// Whether the command stops before the notice of a gap is written. It then saves no further position.
-    pub(super) has_untold_gap: bool,
 }
 
 /// Says whether the reader has got all messages that it wants.
@@ -62,13 +58,6 @@ impl Consumer<'_> {
         self.remaining > 0 || (item.is_notice() && self.place.is_some())
     }
 
-    /// Passes a rumor to the place, if there is one.
-    fn note(&mut self, item: &Item, step: fn(&mut Place, &v1::Rumor)) {
-        if let Some((place, rumor)) = self.place.as_mut().zip(item.rumor()) {
-            step(place, rumor);
-        }
-    }
-
     /// Notes that the reader has reached a message, so that any later gap is in the middle of its messages.
     fn note_message(&mut self) {
         if self.coverage == Coverage::BeforeOldest {
@@ -76,15 +65,14 @@ impl Consumer<'_> {
         }
     }
 
-    /// Returns the position to save, which is before the unfinished items. None if the reader saves none.
-    fn before<'i>(
-        &self,
-        position: Option<&Position>,
-        unfinished: impl Iterator<Item = &'i Item> + Clone,
-    ) -> anyhow::Result<Option<Position>> {
-        let position = position.filter(|_| self.place.is_some() && !self.has_untold_gap);
-        let first = unfinished.clone().find_map(Item::message);
-        Ok(position.map(|it| it.before(unfinished.filter_map(Item::rumor), first)).transpose()?)
+    /// Saves progress of the inbox, if the reader has a place.
+    fn save(&mut self, progress: Progress) -> anyhow::Result<()> {
+        if let Some(place) = &mut self.place
+            && let Some(position) = place.advance(progress, Durability::Now)
+        {
+            place.save(position, Durability::Now)?;
+        }
+        Ok(())
     }
 
     /// Prints a notice. As text, it must not end up among the messages.
@@ -102,8 +90,9 @@ impl Consumer<'_> {
         }
     }
 
-    /// Like [`Self::tell`], and waits until a gap is written, because the next save passes it for good.
-    async fn tell_before_save(&mut self, notice: Notice) {
+    /// Like [`Self::tell`], and waits until a gap is written, because the next save passes it for good. Returns false
+    /// if the command stops first.
+    async fn tell_before_save(&mut self, notice: Notice) -> bool {
         let is_pending = self.place.is_some() && !matches!(notice, Notice::Warning(_));
         self.tell(notice).await;
 
@@ -111,11 +100,10 @@ impl Consumer<'_> {
             self.stop.requested().await;
             sleep(GRACE).await;
         };
-        if is_pending {
-            tokio::select! {
-                _ = self.output.is_written() => {}
-                () = stopped => self.has_untold_gap = true,
+        !is_pending
+            || tokio::select! {
+                _ = self.output.is_written() => true,
+                () = stopped => false,
             }
-        }
     }
 }

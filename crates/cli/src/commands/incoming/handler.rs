@@ -16,6 +16,7 @@ use crate::{
 };
 use anyhow::Context as _;
 use futures_util::future::OptionFuture;
+use roundelay_client::streams::Streamed as _;
 use roundelay_program::{
     Shutdown, Usage,
     output::{Output, to_json},

@@ -47,6 +47,11 @@ impl Reader {
         if let Some(ticket) = self.current.take() {
             self.inbox.finish(ticket);
         }
-        self.feed.save(|| Ok((self.inbox.progress()?, Durability::Now))).await
+
+        let progress = || {
+            self.inbox.begin(1);
+            Ok((self.inbox.progress()?, Durability::Now))
+        };
+        self.feed.save(progress).await
     }
 }

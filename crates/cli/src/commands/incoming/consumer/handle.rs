@@ -8,9 +8,9 @@ use crate::commands::incoming::{
     task::Task,
 };
 use futures_util::{FutureExt as _, StreamExt as _, future::abortable, stream::FuturesUnordered};
-use roundelay_client::streams::{Place, Position};
+use roundelay_client::streams::Ticket;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
@@ -18,9 +18,6 @@ struct Handling<'a, 'c> {
     consumer: &'c mut Consumer<'a>,
     handler: &'c Handler<'c>,
     parallel: usize,
-    /// The items of the last batch that have not started, and the position after them.
-    waiting: VecDeque<Item>,
-    position: Option<Position>,
     tasks: Tasks,
     /// New items go before retries until this time. After each retry, they get as much time as that has taken, so that
     /// neither starves the other.
@@ -45,8 +42,6 @@ impl Consumer<'_> {
             consumer: self,
             handler,
             parallel,
-            waiting: VecDeque::new(),
-            position: None,
             tasks: Tasks::default(),
             retries_yield_until: Instant::now(),
             is_open: true,
@@ -67,11 +62,7 @@ impl Handling<'_, '_> {
         let mut pauses = FuturesUnordered::new();
 
         loop {
-            while let Some(Item::Notice(notice)) =
-                self.waiting.pop_front_if(|it| it.is_notice() && self.consumer.wants(it))
-            {
-                self.consumer.tell_before_save(notice).await;
-            }
+            self.tell_notices().await;
 
             // The turn of the new items includes those of the next batch.
             if self.do_retries_yield()
@@ -83,11 +74,11 @@ impl Handling<'_, '_> {
             }
 
             if running.len() < self.parallel
-                && let Some((number, mut task)) = self.next_task().await
+                && let Some((ticket, mut task)) = self.next_task().await
             {
                 let retried_at = (task.failures > 0).then(Instant::now);
                 running.push(async move {
-                    (number, handler.attempt(&mut task).await, task, retried_at)
+                    (ticket, handler.attempt(&mut task).await, task, retried_at)
                 });
                 continue;
             }
@@ -98,61 +89,82 @@ impl Handling<'_, '_> {
             let wants_batch = self.wants_batch();
 
             tokio::select! {
-                Some((number, outcome, task, retried_at)) = running.next() => {
+                Some((ticket, outcome, task, retried_at)) = running.next() => {
                     if let Some(start) = retried_at {
                         self.yield_for(start.elapsed());
                     }
-                    let Some(time) = self.on_outcome(number, outcome, &task) else { continue };
+                    let Some(time) = self.on_outcome(ticket, outcome, &task) else { continue };
 
                     let paused = task.clone();
                     let (pause, abort) = abortable(async move {
                         handler.pause(&paused, time).await;
-                        number
+                        ticket
                     });
-                    self.tasks.pause(number, task, abort);
+                    self.tasks.pause(ticket, task, abort);
                     pauses.push(pause);
                 }
                 Some(woken) = pauses.next() => {
-                    if let Ok(number) = woken {
-                        self.tasks.wake(number);
+                    if let Ok(ticket) = woken {
+                        self.tasks.wake(ticket);
                     }
                 }
                 batch = self.consumer.next(), if wants_batch => self.on_batch(batch),
                 else => match self.last_value() {
-                    Some(value) => self.waiting.push_back(value),
+                    Some(value) => self.consumer.inbox.push(value),
                     None => return,
                 },
             }
         }
     }
 
-    async fn next_task(&mut self) -> Option<(u64, Task)> {
+    async fn tell_notices(&mut self) {
+        while self.waiting().is_some_and(|it| it.is_notice() && self.consumer.wants(it))
+            && let Some((ticket, Item::Notice(notice))) = self.take()
+        {
+            if self.consumer.tell_before_save(notice).await {
+                self.consumer.inbox.finish(ticket);
+            }
+        }
+    }
+
+    /// The next item that has not started.
+    fn waiting(&self) -> Option<&Item> {
+        Some(self.consumer.inbox.peek()?.1)
+    }
+
+    fn take(&mut self) -> Option<(Ticket, Item)> {
+        self.consumer.inbox.take().map_err(|error| self.fail(error.into())).ok()?
+    }
+
+    async fn next_task(&mut self) -> Option<(Ticket, Task)> {
         if self.consumer.stop.is_requested() {
             return None;
         }
 
         let may_start = self.consumer.remaining > 0
             && self.tasks.has_room(self.parallel)
-            && self.waiting.front().is_some_and(|item| !self.tasks.must_wait(item));
+            && self.waiting().is_some_and(|item| !self.tasks.must_wait(item));
         if !(may_start && self.do_retries_yield())
             && let Some(retry) = self.tasks.start_due()
         {
             return Some(retry);
         }
 
-        let item = self.waiting.pop_front_if(|_| may_start)?;
+        let (ticket, item) = may_start.then(|| self.take())??;
         match self.tasks.replace_by(&item) {
             // `--count` has already counted the older one.
-            Some(older) => self.handler.tell_replaced(&older).await,
+            Some((ticket, older)) => {
+                self.consumer.inbox.discard(ticket);
+                self.handler.tell_replaced(&older).await;
+            }
             None => self.consumer.remaining -= 1,
         }
 
         self.consumer.note_message();
-        self.consumer.note(&item, Place::begin);
         if let Some(topic) = item.value_topic() {
             self.replaced.remove(topic);
         }
-        Some(self.tasks.start(item))
+        Some((ticket, self.tasks.start(ticket, item)))
     }
 
     fn do_retries_yield(&self) -> bool {
@@ -166,35 +178,36 @@ impl Handling<'_, '_> {
     /// Returns the pause before the next run, if the task gets one.
     fn on_outcome(
         &mut self,
-        number: u64,
+        ticket: Ticket,
         outcome: anyhow::Result<Outcome>,
         task: &Task,
     ) -> Option<Duration> {
         match outcome {
-            Ok(Outcome::Finished) => self.finish(number, &task.item, true),
+            Ok(Outcome::Finished) => self.finish(ticket, true),
             Ok(Outcome::GivenUp) => {
                 self.given_up += 1;
-                self.finish(number, &task.item, false);
+                self.finish(ticket, false);
             }
             Ok(Outcome::Replaced(replacement)) => {
-                self.tasks.remove(number);
+                self.tasks.remove(ticket);
+                self.consumer.inbox.discard(ticket);
                 self.replaced.extend(task.item.value_topic().map(|it| (it.into(), replacement)));
                 self.consumer.remaining += 1;
             }
             Ok(Outcome::Paused(time)) => return Some(time),
-            Ok(Outcome::Abandoned) => self.tasks.abandon(number, task.clone()),
+            Ok(Outcome::Abandoned) => self.tasks.abandon(ticket, task.clone()),
             Ok(Outcome::Stopped) => {}
             Err(error) => self.fail(error),
         }
         None
     }
 
-    fn finish(&mut self, number: u64, item: &Item, is_handled: bool) {
-        self.tasks.remove(number);
+    fn finish(&mut self, ticket: Ticket, is_handled: bool) {
+        self.tasks.remove(ticket);
         if let Some(place) = &self.consumer.place {
             place.note_result(is_handled);
         }
-        self.consumer.note(item, Place::finish);
+        self.consumer.inbox.finish(ticket);
     }
 
     /// Ends the command with this error, when the running handlers have finished.
@@ -207,39 +220,30 @@ impl Handling<'_, '_> {
         // The command has to fail anyway, and the rest of `--count` may never come.
         let awaits_count = self.consumer.receive.count.is_some() && !self.consumer.is_once;
         let is_in_vain = awaits_count && self.tasks.abandoned().next().is_some();
-        let has_room = self.waiting.is_empty() && self.tasks.has_room(self.parallel);
+        let has_room = self.waiting().is_none() && self.tasks.has_room(self.parallel);
 
         self.is_open && self.consumer.remaining > 0 && has_room && !is_in_vain
     }
 
     fn on_batch(&mut self, batch: Option<Batch>) {
-        let Some(mut batch) = batch else {
-            self.is_open = false;
-            return;
-        };
-
-        batch.unpack();
-        self.waiting = batch.items.into();
-        self.position = batch.position;
+        match batch {
+            Some(batch) => self.consumer.inbox.add(batch),
+            None => self.is_open = false,
+        }
     }
 
     fn save(&mut self) -> anyhow::Result<()> {
-        let unfinished = self.tasks.items().chain(&self.waiting);
-        let position = self.consumer.before(self.position.as_ref(), unfinished)?;
-        let Some((place, position)) = self.consumer.place.as_mut().zip(position) else {
-            return Ok(());
-        };
-
-        place.note_failing(self.tasks.failing() as u64);
-        if place.has_saved(&position) {
-            return Ok(());
+        if let Some(place) = &self.consumer.place {
+            place.note_failing(self.tasks.failing() as u64);
         }
-        Ok(place.stage(position).and_then(|update| place.commit(update))?)
+
+        let progress = self.consumer.inbox.progress()?;
+        self.consumer.save(progress)
     }
 
     /// Returns a current value that the source has ended without, as with `--once`.
     fn last_value(&self) -> Option<Item> {
-        if self.is_cut_short() || !self.waiting.is_empty() {
+        if self.is_cut_short() || self.waiting().is_some() {
             return None;
         }
 

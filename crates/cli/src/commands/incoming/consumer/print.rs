@@ -11,10 +11,10 @@ use crate::{
 use bytes::Bytes;
 use roundelay_client::{
     api::v1,
-    streams::{Place, Position, Update},
+    streams::{Durability, Position, Streamed as _, Update},
 };
 use roundelay_program::output::Lines;
-use std::{iter, path::Path, time::Duration};
+use std::{iter, mem::take, path::Path, time::Duration};
 use tokio::time::{Instant, timeout_at};
 
 /// A batch with this many messages is part of a burst.
@@ -39,16 +39,19 @@ impl Consumer<'_> {
         let delays_saves = self.place.is_some() && crate::os::is_stdout_a_file();
 
         while let Some(mut batch) = self.next_to_print(&mut saves).await? {
-            let rest = self.admit_batch(&mut batch);
-            self.note_values(&batch.items)?;
+            let is_burst = delays_saves && saves.may_delay(&batch);
+            let count = self.admit_batch(&mut batch);
+            let blocks = take(&mut batch.blocks);
+            self.inbox.add(batch);
+            let items = self.take_items(count)?;
 
             // Staging is slow and comes first, so that a crash before the commit is unlikely.
-            let is_delayed = delays_saves && rest.is_empty() && saves.may_delay(&batch);
-            let position = batch.position.as_ref().filter(|_| !is_delayed);
-            let staged = self.stage(position, rest.iter())?;
+            let mut position = self.advance_place()?;
+            let delayed = position.take_if(|_| is_burst && self.inbox.peek().is_none());
+            let staged = self.stage(position)?;
 
-            self.write_items(batch.items).await?;
-            self.write_blocks(&batch.blocks).await;
+            self.write_items(items).await?;
+            self.write_blocks(&blocks).await;
             if self.place.is_some() && !self.output.is_written().await {
                 let reason =
                     "the names of the saved files cannot be printed; the next start repeats them";
@@ -57,9 +60,7 @@ impl Consumer<'_> {
                 return Ok(());
             }
 
-            if is_delayed {
-                saves.delayed = batch.position;
-            }
+            saves.delayed = delayed.or(saves.delayed);
             self.sync_and_commit(staged, &mut saves)?;
         }
 
@@ -78,8 +79,8 @@ impl Consumer<'_> {
         Ok(self.next().await)
     }
 
-    /// Counts the messages of a batch. Removes and returns those beyond `--count`.
-    fn admit_batch(&mut self, batch: &mut Batch) -> Vec<Item> {
+    /// Counts the messages of a batch. Returns how many of its items are within `--count`.
+    fn admit_batch(&mut self, batch: &mut Batch) -> usize {
         let in_blocks = count_in_blocks(batch) as u64;
         if batch.items.len() as u64 + in_blocks > self.remaining || self.receive.save.is_some() {
             batch.unpack();
@@ -87,8 +88,7 @@ impl Consumer<'_> {
             self.remaining -= in_blocks;
         }
 
-        let wanted = batch.items.iter().take_while(|item| self.admit(item)).count();
-        batch.items.split_off(wanted)
+        batch.items.iter().take_while(|item| self.admit(item)).count()
     }
 
     /// Counts an item. Returns false if it is beyond `--count`.
@@ -100,31 +100,28 @@ impl Consumer<'_> {
         is_wanted
     }
 
-    /// Passes the values among these items to the place, before they are written.
-    fn note_values(&mut self, items: &[Item]) -> anyhow::Result<()> {
+    /// Takes the items to write. The next position counts them as finished.
+    fn take_items(&mut self, count: usize) -> anyhow::Result<Vec<Item>> {
         // The reader may get a value even if this process dies before the end of the batch.
-        for item in items {
-            self.note(item, Place::begin);
-        }
-        self.place.as_mut().map(Place::save_values).transpose()?;
+        self.inbox.begin(count);
+        let begun = self.inbox.progress_of_values();
+        self.save(begun)?;
 
-        for item in items {
-            self.note(item, Place::finish);
-        }
-        Ok(())
+        Ok(self.inbox.take_finished(count))
+    }
+
+    /// Passes the finished values to the place. Returns the position after the taken items, unless the place has it already.
+    fn advance_place(&mut self) -> anyhow::Result<Option<Position>> {
+        let progress = self.inbox.progress()?;
+        Ok(self.place.as_mut().and_then(|place| place.advance(progress, Durability::Now)))
     }
 
     fn save_delayed(&mut self, saves: &mut Saves) -> anyhow::Result<()> {
-        let staged = self.stage(saves.delayed.as_ref(), iter::empty())?;
+        let staged = self.stage(saves.delayed.take())?;
         self.sync_and_commit(staged, saves)
     }
 
-    fn stage<'i>(
-        &mut self,
-        position: Option<&Position>,
-        unfinished: impl Iterator<Item = &'i Item> + Clone,
-    ) -> anyhow::Result<Option<Update>> {
-        let position = self.before(position, unfinished)?;
+    fn stage(&mut self, position: Option<Position>) -> anyhow::Result<Option<Update>> {
         let Some((place, position)) = self.place.as_mut().zip(position) else { return Ok(None) };
         Ok(Some(place.stage(position)?))
     }

@@ -6,6 +6,7 @@
 use crate::commands::incoming::{batch::Item, task::Task};
 use bytes::Bytes;
 use futures_util::future::AbortHandle;
+use roundelay_client::streams::Ticket;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The most items that step aside, and their size. Beyond that, the reader takes no new ones until a handler succeeds.
@@ -14,11 +15,11 @@ const ASIDE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Default)]
 pub(super) struct Tasks {
-    /// The tasks by their numbers, in the order of their first runs.
-    entries: BTreeMap<u64, Entry>,
+    /// The tasks by the tickets of their items, in the order of their first runs.
+    entries: BTreeMap<Ticket, Entry>,
     /// The tasks whose pause is over.
-    due: VecDeque<u64>,
-    /// The number of the last task.
+    due: VecDeque<Ticket>,
+    /// How many tasks have started.
     pub(super) count: u64,
 }
 
@@ -36,47 +37,47 @@ enum State {
 
 impl Tasks {
     /// Adds an item for its first run.
-    pub(super) fn start(&mut self, item: Item) -> (u64, Task) {
+    pub(super) fn start(&mut self, ticket: Ticket, item: Item) -> Task {
         let task = Task::new(item);
         self.count += 1;
-        self.entries.insert(self.count, Entry { task: task.clone(), state: State::Running });
-        (self.count, task)
+        self.entries.insert(ticket, Entry { task: task.clone(), state: State::Running });
+        task
     }
 
     /// Returns the task that has waited longest since its pause.
-    pub(super) fn start_due(&mut self) -> Option<(u64, Task)> {
-        let number = self.due.pop_front()?;
-        let entry = self.entries.get_mut(&number).expect("a removal also ends the wait");
+    pub(super) fn start_due(&mut self) -> Option<(Ticket, Task)> {
+        let ticket = self.due.pop_front()?;
+        let entry = self.entries.get_mut(&ticket).expect("a removal also ends the wait");
 
         entry.state = State::Running;
-        Some((number, entry.task.clone()))
+        Some((ticket, entry.task.clone()))
     }
 
-    pub(super) fn pause(&mut self, number: u64, task: Task, pause: AbortHandle) {
-        self.entries.insert(number, Entry { task, state: State::Paused(pause) });
+    pub(super) fn pause(&mut self, ticket: Ticket, task: Task, pause: AbortHandle) {
+        self.entries.insert(ticket, Entry { task, state: State::Paused(pause) });
     }
 
-    pub(super) fn wake(&mut self, number: u64) {
-        self.due.push_back(number);
+    pub(super) fn wake(&mut self, ticket: Ticket) {
+        self.due.push_back(ticket);
     }
 
-    pub(super) fn abandon(&mut self, number: u64, task: Task) {
-        self.entries.insert(number, Entry { task, state: State::Abandoned });
+    pub(super) fn abandon(&mut self, ticket: Ticket, task: Task) {
+        self.entries.insert(ticket, Entry { task, state: State::Abandoned });
     }
 
-    pub(super) fn remove(&mut self, number: u64) -> Option<Item> {
-        let entry = self.entries.remove(&number)?;
+    pub(super) fn remove(&mut self, ticket: Ticket) -> Option<Item> {
+        let entry = self.entries.remove(&ticket)?;
         if let State::Paused(pause) = entry.state {
             pause.abort();
-            self.due.retain(|due| *due != number);
+            self.due.retain(|due| *due != ticket);
         }
         Some(entry.task.item)
     }
 
     /// Removes the failed item whose place this newer one takes.
-    pub(super) fn replace_by(&mut self, newer: &Item) -> Option<Item> {
-        let (number, _) = self.older_than(newer)?;
-        self.remove(number)
+    pub(super) fn replace_by(&mut self, newer: &Item) -> Option<(Ticket, Item)> {
+        let (ticket, _) = self.older_than(newer)?;
+        Some((ticket, self.remove(ticket)?))
     }
 
     /// Whether the reader can take a further item, if `parallel` of them may be in the line.
@@ -94,10 +95,6 @@ impl Tasks {
         self.older_than(item).is_some_and(|(_, older)| is_busy(older))
     }
 
-    pub(super) fn items(&self) -> impl Iterator<Item = &Item> + Clone {
-        self.entries.values().map(|entry| &entry.task.item)
-    }
-
     /// The items that get no further run.
     pub(super) fn abandoned(&self) -> impl Iterator<Item = &Item> {
         let abandoned =
@@ -110,10 +107,10 @@ impl Tasks {
         self.entries.values().filter(|entry| entry.task.failures > 0).count()
     }
 
-    fn older_than(&self, item: &Item) -> Option<(u64, &Entry)> {
+    fn older_than(&self, item: &Item) -> Option<(Ticket, &Entry)> {
         let key = item.state_key()?;
         let found = self.entries.iter().find(|(_, it)| it.task.item.state_key() == Some(key));
-        found.map(|(number, entry)| (*number, entry))
+        found.map(|(ticket, entry)| (*ticket, entry))
     }
 }
 
@@ -137,14 +134,15 @@ mod tests {
         })
     }
 
-    /// Lets the first run for an item fail. Returns its number and its pause.
-    fn fail(tasks: &mut Tasks, item: Item) -> (u64, AbortHandle) {
-        let (number, mut task) = tasks.start(item);
+    /// Lets the first run for an item fail. Returns its ticket and its pause.
+    fn fail(tasks: &mut Tasks, item: Item) -> (Ticket, AbortHandle) {
+        let ticket = tasks.count;
+        let mut task = tasks.start(ticket, item);
         let (pause, _) = AbortHandle::new_pair();
 
         task.failures = 1;
-        tasks.pause(number, task, pause.clone());
-        (number, pause)
+        tasks.pause(ticket, task, pause.clone());
+        (ticket, pause)
     }
 
     #[test]
@@ -155,19 +153,19 @@ mod tests {
 
         fail(&mut tasks, Item::Rumor(v1::Rumor::default()));
         assert!(!tasks.has_room(1) && tasks.has_room(2));
-        assert_eq!(tasks.items().count(), 2);
+        assert_eq!(tasks.failing(), 2);
     }
 
     #[test]
     fn newer_value_replaces_one_that_waits_but_not_one_that_runs() {
         let mut tasks = Tasks::default();
-        let (number, _) = fail(&mut tasks, value("a", 1));
-        tasks.wake(number);
+        let (ticket, _) = fail(&mut tasks, value("a", 1));
+        tasks.wake(ticket);
         tasks.start_due().unwrap();
         assert!(tasks.must_wait(&value("a", 2)) && !tasks.must_wait(&value("b", 2)));
 
-        let (number, pause) = fail(&mut tasks, value("b", 1));
-        tasks.wake(number);
+        let (ticket, pause) = fail(&mut tasks, value("b", 1));
+        tasks.wake(ticket);
         assert!(!tasks.must_wait(&value("b", 2)));
         assert!(tasks.replace_by(&value("b", 2)).is_some());
         assert!(pause.is_aborted() && tasks.start_due().is_none());
