@@ -96,6 +96,24 @@ fn orphan_lasts_as_long_as_its_command() {
     });
 }
 
+#[test]
+fn break_frees_the_lock_of_a_program_that_sleeps_through_a_restart() {
+    on_fleet(Setup::of(3), |fleet| {
+        let _suspended = fleet.spawn(MEMBER, async {
+            let _holder = acquire(Duration::ZERO).await;
+            pending::<()>().await;
+        });
+        fleet.wait(secs(2));
+        fleet.kill(MEMBER);
+        fleet.start(MEMBER);
+        fleet.wait(secs(5));
+
+        let standby = fleet.wait_for_lock(0, "service");
+        fleet.call(0, async |client| client.break_lock("service").await.unwrap());
+        assert!(fleet.run_until(secs(15), |_| !standby.is_running()));
+    });
+}
+
 /// Checks that another machine gets the lock of a service right after its work has ended.
 fn expect_take_over(fleet: &mut Fleet, service: Program<Duration>) {
     let standby = fleet.wait_for_lock(0, "service");

@@ -2,7 +2,8 @@
 //!
 //! A hold of the previous instance of the agent is an *orphan* until its client resumes it. A command whose `roundelay lock`
 //! was killed never does, and the agent may be unable to stop it. So the agent renews an orphan for as long as its command
-//! runs, even if it is broken. This gives nobody a deadline, and only keeps others waiting.
+//! runs, even if it is broken. This gives nobody a deadline, and only keeps others waiting. A program watches its own
+//! deadline, so its hold ends after a break, as in a session.
 
 use super::command::Terms;
 use roundelay::holds::HoldId;
@@ -360,7 +361,7 @@ impl Entry {
         let Usage::Orphan { renewals } = self.usage else { return None };
         let State::Held { request, fence } = self.state? else { return None };
 
-        let is_unsupervised = renewals >= RENEWALS_TO_RESUME;
+        let is_unsupervised = self.command.is_some() && renewals >= RENEWALS_TO_RESUME;
         let lock = self.lock.clone();
         Some(Orphan { id, lock, request, fence, command: self.command, is_unsupervised })
     }
@@ -382,7 +383,10 @@ impl Entry {
                 }
                 answers.send_replace(Some(renewed));
             }
-            Usage::Orphan { .. } if renewed.is_extended == Err(Loss::Ended) => {
+            Usage::Orphan { .. }
+                if renewed.is_extended == Err(Loss::Ended)
+                    || (renewed.is_extended.is_err() && self.command.is_none()) =>
+            {
                 self.state = None;
                 self.usage = Usage::Idle;
             }
