@@ -317,7 +317,7 @@ async fn publish(
     }
 
     let message = v1::PublishRequest { payload: request.text.into(), ..<_>::default() };
-    match Box::pin(front.messages.publish_plain(message, || ())).await {
+    match Box::pin(front.messages.publish_one(message, || ())).await {
         Ok(published) => numbered(published.sequence),
         Err(error) => unavailable(error.message()),
     }

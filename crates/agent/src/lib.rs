@@ -16,6 +16,7 @@
 //! | `picture` | the state of the group as the dashboard shows it, and the words that the commands share with it |
 //! | `events` | watches the node for events |
 //! | `status` | the state of the agent, for clients, probes and the checks |
+//! | `values` | reads and changes values for clients |
 //! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
 //! | [`health`] | the findings of `roundelay doctor`, and their summary |
 //! | `messages` | publishes and sends for clients, and serves their subscriptions |
@@ -25,8 +26,9 @@
 //! | `join_list` | the machines that `--join` lists now |
 //! | `event_log` | the recent events, for the dashboard and the log |
 //! | `systemd` | notifies the service manager |
+//! | `peer` | the calls between agents |
 //!
-//! The gRPC API itself is defined in the crate `roundelay-client`.
+//! The gRPC API for clients is defined in the crate `roundelay-client`.
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "these tests use the real machine"))]
 
@@ -47,11 +49,13 @@ mod messages;
 mod options;
 mod os;
 mod payloads;
+mod peer;
 mod picture;
 mod server;
 mod state;
 mod status;
 mod systemd;
+mod values;
 pub mod web;
 
 pub use self::http::{dashboard, guarded};

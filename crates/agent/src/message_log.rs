@@ -7,7 +7,7 @@ mod arrivals;
 mod ids;
 mod reading;
 
-use crate::payloads::Payloads;
+use crate::{payloads::Payloads, peer};
 use arrivals::Arrivals;
 use bytes::Bytes;
 use ids::Ids;
@@ -377,11 +377,11 @@ impl MessageLog {
     }
 
     /// The ids that count, as far as the log still has their messages.
-    pub(crate) fn ids(&self) -> Vec<v1::SentId> {
+    pub(crate) fn ids(&self) -> Vec<peer::SentId> {
         let ids: Vec<MessageId> = self.stored().ids.all().collect();
         let describe = |id: MessageId| {
             let (position, payload) = self.find(id)?;
-            Some(v1::SentId {
+            Some(peer::SentId {
                 series: id.series,
                 number: id.number,
                 position,

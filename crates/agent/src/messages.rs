@@ -2,18 +2,14 @@
 
 mod batch;
 mod confirmations;
-mod confirmed;
 mod earlier_ids;
-mod holder;
 pub(crate) mod publishing;
 pub(crate) mod repetition;
-mod rounds;
 pub(crate) mod rumor_log;
 mod sending;
 pub(crate) mod streaming;
 pub(crate) mod subscribers;
 pub(crate) mod subscription;
-pub(crate) mod values;
 
 use crate::{group::GroupState, message_log::MessageLog, options::Options, payloads::Payloads};
 use bytes::Bytes;
@@ -21,12 +17,12 @@ use earlier_ids::EarlierIds;
 use futures_util::FutureExt as _;
 use roundelay::{
     MessageId, Name, Node, NodeId, PublishError, Publisher, Reach, Rumors, SendError, Topic,
-    core::gossip,
+    core::gossip, values::Value,
 };
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
 use roundelay_program::Shutdown;
-use rumor_log::RumorLog;
+use rumor_log::{RumorLog, with_version};
 use std::{
     sync::{
         Arc,
@@ -51,7 +47,7 @@ pub(crate) struct Messages {
     pub(crate) earlier_ids: EarlierIds,
     /// Requested when the agent refuses further messages, so that their senders can repeat them after its restart.
     closing: Shutdown,
-    published: AtomicU64,
+    pub(crate) published: AtomicU64,
     sent: AtomicU64,
     ordered_payloads: Payloads,
 }
@@ -137,7 +133,7 @@ impl Messages {
         Ok(receipt.inspect(move |it| _ = this.published.fetch_sub(failures(it), Ordering::Relaxed)))
     }
 
-    fn publisher(&self, topic: Topic, id: Option<MessageId>) -> Publisher<'_> {
+    pub(crate) fn publisher(&self, topic: Topic, id: Option<MessageId>) -> Publisher<'_> {
         let publisher = self.node.publisher(topic);
         match id {
             Some(id) => publisher.with_id(id),
@@ -200,7 +196,7 @@ impl Messages {
     }
 
     /// Waits until the requested number of nodes has a rumor that was published here.
-    async fn wait_delivered(
+    pub(crate) async fn wait_delivered(
         &self,
         sequence: u64,
         audience: v1::Audience,
@@ -290,6 +286,18 @@ async fn before<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Ou
 /// The topic of a message that a client publishes.
 pub(crate) fn to_topic(text: &str) -> Result<Topic, Status> {
     if text.is_empty() { Ok(Topic::default()) } else { topic(text).map_err(invalid) }
+}
+
+/// A value as subscribers get it.
+pub(crate) fn to_rumor(value: &Value) -> v1::Rumor {
+    let rumor = v1::Rumor {
+        origin: value.origin.to_string(),
+        payload: value.payload.clone().unwrap_or_default(),
+        topic: value.topic.to_string(),
+        time_ms: value.time_ms,
+        ..<_>::default()
+    };
+    with_version(rumor, value.version, value.payload.is_none())
 }
 
 pub(crate) fn publish_error(error: PublishError) -> Status {

@@ -23,6 +23,7 @@ use crate::{
         service::{Calls, Service},
     },
     status::{StatusSource, examine::Examiner, roster::Roster},
+    values::Values,
 };
 use bytes::Bytes;
 use futures_util::{FutureExt as _, future::BoxFuture};
@@ -118,7 +119,12 @@ impl AgentState {
             doctor: <_>::default(),
             left: Shutdown::new(),
             grants,
-            fencing,
+            values: Values {
+                node: node.clone(),
+                group: group.clone(),
+                messages: messages.clone(),
+                fencing,
+            },
             drain,
             holds,
             table,

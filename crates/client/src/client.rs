@@ -28,12 +28,12 @@ use crate::{
     link::{ANSWER_MARGIN, Link, Patience, Policy, Target},
     values::Found,
     waits::{Awaited, Wait},
-    writer::Retention,
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use guards::Guards;
 use std::{borrow::Cow, time::Duration};
+use write::Effect;
 
 /// A connection to the agent of this machine. Clones share it.
 ///
@@ -195,7 +195,7 @@ impl Client {
     /// # }
     /// ```
     pub fn publish(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
-        PublishBuilder::new(self.clone(), topic, payload.into(), Retention::None)
+        PublishBuilder::new(self.clone(), topic, payload.into(), Effect::None)
     }
 
     /// Publishes many messages in their order, as fast as a pipe: it waits for another agent once, and not for each
@@ -230,12 +230,12 @@ impl Client {
     /// # }
     /// ```
     pub fn set(&self, topic: &str, payload: impl Into<Bytes>) -> PublishBuilder {
-        PublishBuilder::new(self.clone(), topic, payload.into(), Retention::Retain)
+        PublishBuilder::new(self.clone(), topic, payload.into(), Effect::Set)
     }
 
     /// Removes the value of a topic from every machine.
     pub fn remove(&self, topic: &str) -> PublishBuilder {
-        PublishBuilder::new(self.clone(), topic, Bytes::new(), Retention::Remove)
+        PublishBuilder::new(self.clone(), topic, Bytes::new(), Effect::Remove)
     }
 
     /// Sends a message that all machines receive in the same order. It has its position once a majority has it.

@@ -92,7 +92,7 @@ pub struct Agent {
     pub has_credentials: bool,
     /// Until this time, calls also wait for an agent that does not respond.
     pub waits_until: Option<Instant>,
-    pub(crate) connection: Connection,
+    pub connection: Connection,
     pub(crate) last_answer: LastAnswer,
 }
 
@@ -427,8 +427,13 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Returns the address that calls state. No agent reads it.
+    pub fn origin() -> Uri {
+        Uri::from_static("http://agent")
+    }
+
     fn client(&self) -> Client {
-        AgentClient::with_origin(self.clone(), Uri::from_static("http://agent"))
+        AgentClient::with_origin(self.clone(), Self::origin())
             .max_decoding_message_size(ANSWER_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }

@@ -68,6 +68,11 @@ impl Connector {
         self.shared.is_some()
     }
 
+    /// Whether the caller is a program, which needs other texts than a command. Only programs share connections.
+    pub(crate) fn serves_program(&self) -> bool {
+        self.is_shared()
+    }
+
     /// Makes one attempt to connect, unless there is a shared connection. That may have ended long ago.
     pub(crate) async fn reach(&self, patience: Patience) -> CallResult<Agent> {
         let Some(slot) = self.slot() else { return self.target.reach(patience).await };

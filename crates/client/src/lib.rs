@@ -103,6 +103,8 @@ pub mod values;
 pub mod waits;
 #[doc(hidden)]
 pub mod writer;
+#[doc(hidden)]
+pub mod writing;
 
 /// The target of the log lines of the agent and its clients, as in `--log roundelay::agent=debug`.
 #[doc(hidden)]

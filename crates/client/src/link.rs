@@ -82,8 +82,7 @@ impl Link {
             return Err(error);
         };
 
-        // Only programs share connections.
-        let reason = if connector.is_shared() {
+        let reason = if connector.serves_program() {
             error.reason().for_program.clone()
         } else {
             error.to_string()
@@ -141,7 +140,7 @@ impl Link {
         work: impl AsyncFnOnce(&mut Self) -> CallResult<T> + Clone,
     ) -> CallResult<T> {
         // A single attempt of a program leaves no time to ask for the cause, so its own error has to name that.
-        let is_single_attempt = self.connector.is_shared() && !self.patience.has_time();
+        let is_single_attempt = self.connector.serves_program() && !self.patience.has_time();
 
         match self.repeat(Policy::Slow, work).await {
             Err(error) if is_single_attempt && error.is_due_to(&Fault::Postponed) => {
@@ -198,6 +197,10 @@ impl Link {
         policy: Policy,
     ) -> Result<E, E> {
         let attempt = attempt_ended_by(&cause, began, self.has_progress);
+        if attempt.retry == Retry::AtOnce {
+            return Ok(cause);
+        }
+
         let verdict = self.outage.on_failure(&attempt, policy, self.patience);
         if attempt.retry == Retry::Never {
             return Err(cause);
@@ -268,6 +271,17 @@ impl Link {
         Ok(())
     }
 
+    /// Checks that the agent runs if it has never answered on this connection. The system also accepts connections for a
+    /// frozen agent, which would carry out a write long after its caller has given up.
+    pub(crate) async fn check_new_connection(&mut self) -> CallResult<()> {
+        if self.agent.last_answer.has_status() {
+            self.has_answered = true;
+        } else {
+            self.shared_status().await?;
+        }
+        Ok(())
+    }
+
     /// Like [`Self::local_status`], but the calls of a burst share one question.
     pub(crate) async fn shared_status(&mut self) -> CallResult<v1::StatusResponse> {
         let question = self.agent.last_answer.question(&self.agent.calls);
@@ -290,7 +304,7 @@ impl Link {
     ) -> CallResult<v1::StatusResponse> {
         let answer = self.agent.promptly(question).await;
 
-        let is_first_call = !self.has_answered && !self.connector.is_shared();
+        let is_first_call = !self.has_answered && !self.connector.serves_program();
         let answer = match answer {
             Err(silent) if self.patience.needs_running_agent() && is_first_call => {
                 return Err(silent.with_retry(Retry::Never));
@@ -304,7 +318,7 @@ impl Link {
             self.connector.retire(&self.agent);
             Box::pin(self.connector.reach(self.patience)).await?;
         }
-        self.check(answer)
+        self.check(answer).inspect(|_| self.agent.last_answer.note_status())
     }
 
     /// Converts the error of a call that is safe to repeat.

@@ -37,6 +37,8 @@ pub enum Retry {
     AfterSilence(Duration),
     /// Every caller repeats it, because the restart belongs to the wait of the call.
     Always,
+    /// Every caller repeats it without a pause, because the next request is a different one.
+    AtOnce,
 }
 
 /// An attempt that has failed just now.
@@ -71,7 +73,7 @@ impl Retry {
             Self::Never => false,
             Self::WithinLimit => patience.deadline().is_some(),
             Self::Usual | Self::AfterSilence(_) => patience != Patience::Once,
-            Self::Always => true,
+            Self::Always | Self::AtOnce => true,
         }
     }
 

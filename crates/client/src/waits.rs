@@ -291,9 +291,7 @@ impl Wait {
 
     fn with_local_way(&self, obstacle: String) -> String {
         let text = Explanation::from(obstacle).with_remedy(self.awaited.local_way());
-
-        // Only programs share connections.
-        if self.connector.is_shared() { text.for_program } else { text.to_string() }
+        if self.connector.serves_program() { text.for_program } else { text.to_string() }
     }
 }
 

@@ -157,7 +157,8 @@ fn force_follows_a_view_whose_cut_is_lost() {
 
             fleet.erase(2);
             fleet.heal();
-            [0, 2].into_iter().for_each(|at| fleet.start(at));
+            fleet.start(0);
+            fleet.start(2);
             fleet.wait(secs(25));
             if let Some((at, request)) = (0..3).find_map(|at| fleet.advised_force(at)) {
                 recoveries += 1;

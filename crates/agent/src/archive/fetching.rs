@@ -6,9 +6,10 @@ use super::{
     store::Store,
     writing::trim,
 };
+use crate::peer;
 use anyhow::ensure;
 use roundelay::{backoff::Backoff, host::clock::wall_ms};
-use roundelay_client::api::{unavailable, v1};
+use roundelay_client::api::unavailable;
 use std::{
     cmp::Reverse,
     io,
@@ -23,14 +24,14 @@ use tonic::Status;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// The segments of all members, each with the index of its member in the survey.
-type Offers = Vec<(usize, v1::LogSegment)>;
+type Offers = Vec<(usize, peer::LogSegment)>;
 
 impl Archive {
     /// Lists the stored messages for another member. One that leaves relies on the list, so it gets only verified ones.
     pub(crate) async fn list_for_agent(
         &self,
-        request: v1::ListLogRequest,
-    ) -> Result<v1::ListLogResponse, Status> {
+        request: peer::ListLogRequest,
+    ) -> Result<peer::ListLogResponse, Status> {
         self.check_addressee(&request.instance).await?;
         if !self.is_readable() {
             return Err(unavailable("this agent has not opened its stored messages"));
@@ -49,26 +50,26 @@ impl Archive {
         Ok(list)
     }
 
-    async fn list_all(&self) -> io::Result<v1::ListLogResponse> {
+    async fn list_all(&self) -> io::Result<peer::ListLogResponse> {
         let mut list = self.with_store(|store| Ok(store.list())).await?;
         list.segments.push(self.memory_from(0));
         Ok(list)
     }
 
-    async fn list_verified(&self) -> io::Result<v1::ListLogResponse> {
+    async fn list_verified(&self) -> io::Result<peer::ListLogResponse> {
         let is_fetching = self.audit().await?;
         let (mut list, next) =
             self.with_store(|store| Ok((store.list_verified(), store.next()))).await?;
 
         // The memory drops its messages soon, so only those count that the store is still going to take.
         list.segments.push(self.memory_from(next));
-        Ok(v1::ListLogResponse { is_fetching, ..list })
+        Ok(peer::ListLogResponse { is_fetching, ..list })
     }
 
     /// Describes the newest messages in memory, from this position on.
-    fn memory_from(&self, position: u64) -> v1::LogSegment {
+    fn memory_from(&self, position: u64) -> peer::LogSegment {
         let (Range { start, end }, bytes) = self.log.newest_run();
-        v1::LogSegment { first: start.max(position).min(end), end, bytes, time_ms: wall_ms() }
+        peer::LogSegment { first: start.max(position).min(end), end, bytes, time_ms: wall_ms() }
     }
 
     /// Looks for missing messages whenever the holes or the members change. Never returns.
@@ -128,7 +129,7 @@ impl Archive {
         Ok(self.with_store(complete).await?)
     }
 
-    async fn fetch(&self, source: &mut Connection, part: v1::LogSegment) -> anyhow::Result<()> {
+    async fn fetch(&self, source: &mut Connection, part: peer::LogSegment) -> anyhow::Result<()> {
         let mut positions = part.first..part.end;
 
         while !positions.is_empty() {
@@ -158,7 +159,7 @@ pub(super) fn next_part(
     store: &mut Store,
     offers: &Offers,
     now_ms: u64,
-) -> Option<(usize, v1::LogSegment)> {
+) -> Option<(usize, peer::LogSegment)> {
     let bytes_max = store.segment_bytes();
 
     let (member, part) = store.holes().iter().rev().find_map(|hole| {
@@ -172,10 +173,10 @@ pub(super) fn next_part(
 
 /// Returns the last positions of a segment that are in a hole, with their estimated size.
 fn last_part(
-    segment: &v1::LogSegment,
+    segment: &peer::LogSegment,
     hole: &Range<u64>,
     bytes_max: u64,
-) -> Option<v1::LogSegment> {
+) -> Option<peer::LogSegment> {
     let end = segment.end.min(hole.end);
     let count = end.checked_sub(segment.first.max(hole.start)).filter(|count| *count > 0)?;
 
@@ -184,5 +185,5 @@ fn last_part(
     let count = (u128::from(bytes_max) * all / all_bytes).clamp(1, u128::from(count));
 
     let bytes = (count * all_bytes / all) as u64;
-    Some(v1::LogSegment { first: end - count as u64, end, bytes, time_ms: segment.time_ms })
+    Some(peer::LogSegment { first: end - count as u64, end, bytes, time_ms: segment.time_ms })
 }

@@ -4,7 +4,7 @@
 //! branch of the group (V12), so the answer belongs to the order of this agent.
 
 use super::{Archive, blocks};
-use crate::group::observer::ANSWER_TIMEOUT;
+use crate::{group::observer::ANSWER_TIMEOUT, peer};
 use anyhow::{bail, ensure};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -13,10 +13,7 @@ use roundelay::{
     core::{InstanceId, id::mix64, roles::lacks_log},
 };
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::{
-    api::{unavailable, v1},
-    connection::Client,
-};
+use roundelay_client::api::{unavailable, v1};
 use std::{mem::replace, ops::Range, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
@@ -39,14 +36,14 @@ pub(super) struct Member {
 
 pub(super) struct Connection {
     pub(super) member: Member,
-    calls: Client,
+    calls: peer::Client,
     batch_bytes: u32,
 }
 
 /// The archives of the other members.
 #[derive(Default)]
 pub(super) struct Survey {
-    pub(super) answers: Vec<(Connection, v1::ListLogResponse)>,
+    pub(super) answers: Vec<(Connection, peer::ListLogResponse)>,
     /// Whether a member has not answered.
     pub(super) is_partial: bool,
     /// One such member, if the members are known.
@@ -131,7 +128,7 @@ impl Archive {
         source: &mut Connection,
         positions: Range<u64>,
     ) -> anyhow::Result<Vec<v1::Delivery>> {
-        let request = v1::ReadLogRequest {
+        let request = peer::ReadLogRequest {
             instance: encode(source.member.instance),
             first: positions.start,
             end: positions.end,
@@ -175,8 +172,8 @@ impl Archive {
         &self,
         member: Member,
         is_leaving: bool,
-    ) -> anyhow::Result<Option<(Connection, v1::ListLogResponse)>> {
-        let request = v1::ListLogRequest { instance: encode(member.instance), is_leaving };
+    ) -> anyhow::Result<Option<(Connection, peer::ListLogResponse)>> {
+        let request = peer::ListLogRequest { instance: encode(member.instance), is_leaving };
         let Some(mut source) = self.dial(member).await? else { return Ok(None) };
 
         let list = Box::pin(source.calls.list_log(request)).await?;
@@ -185,7 +182,7 @@ impl Archive {
 
     async fn dial(&self, member: Member) -> anyhow::Result<Option<Connection>> {
         let dialed = Box::pin(self.group.dial(&member.name)).await?;
-        Ok(dialed.map(|it| Connection { member, calls: it.calls, batch_bytes: BATCH_BYTES_MIN }))
+        Ok(dialed.map(|it| Connection { member, calls: it.peer, batch_bytes: BATCH_BYTES_MIN }))
     }
 
     /// Waits for an answer as long as the member may only be slow. The group removes one that has failed.

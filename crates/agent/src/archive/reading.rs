@@ -9,6 +9,7 @@ use super::{
 use crate::{
     group::route::{GROUP_TIMEOUT, RETRY_DELAY},
     message_log::{Cursor, Portion},
+    peer,
 };
 use futures_util::{Stream, StreamExt as _, future::Either, stream};
 use prost::Message as _;
@@ -96,9 +97,9 @@ impl Archive {
     /// Reads one batch for another agent, without the help of further members.
     pub(crate) async fn read_for_agent(
         &self,
-        request: v1::ReadLogRequest,
-    ) -> Result<v1::LogBatch, Status> {
-        let v1::ReadLogRequest { instance, first, end, bytes_max } = request;
+        request: peer::ReadLogRequest,
+    ) -> Result<peer::LogBatch, Status> {
+        let peer::ReadLogRequest { instance, first, end, bytes_max } = request;
         if first == 0 || end <= first {
             return Err(invalid("the request has no positions"));
         }
@@ -109,7 +110,7 @@ impl Archive {
         let mut cursor = self.log.cursor(first);
         let stored = self.read_store(first..end, bytes_max).await?;
         if !blocks::is_gap(&stored) {
-            return Ok(v1::LogBatch { blocks: stored });
+            return Ok(peer::LogBatch { blocks: stored });
         }
 
         let end = blocks::end(&stored).min(self.log.last() + 1);
@@ -130,7 +131,7 @@ impl Archive {
         if found.is_empty() {
             return Err(unavailable("this agent has not caught up with the ordered messages"));
         }
-        Ok(v1::LogBatch { blocks: found })
+        Ok(peer::LogBatch { blocks: found })
     }
 
     /// Waits for the position, and returns a batch from the memory with the next position.

@@ -4,6 +4,7 @@
 //! and its time, so that a start need not read it.
 
 use super::blocks::{self, span};
+use crate::peer;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message as _;
 use roundelay::{file, host::disk};
@@ -197,7 +198,7 @@ impl Segment {
 
             if record.positions.end > wanted.start {
                 bytes += record.body.len();
-                let batch = v1::LogBatch::decode(record.body)
+                let batch = peer::LogBatch::decode(record.body)
                     .map_err(|error| Unreadable::Damaged(place.position, error.into()))?;
                 found.extend(blocks::clip_all(batch.blocks, wanted.clone()));
             }
@@ -278,7 +279,7 @@ impl Record {
 
             if bytes >= RECORD_BYTES || all.peek().is_none_or(|next| span(next).start != end) {
                 let positions = span(&blocks[0]).start..end;
-                let body = v1::LogBatch { blocks: take(&mut blocks) }.encode_to_vec().into();
+                let body = peer::LogBatch { blocks: take(&mut blocks) }.encode_to_vec().into();
                 records.push(Self { positions, time_ms, body });
                 bytes = 0;
             }

@@ -4,7 +4,7 @@ use super::{
     blocks,
     segment::{Record, Segment, Unreadable},
 };
-use crate::options::Retention;
+use crate::{options::Retention, peer};
 use prost::Message as _;
 use rangemap::RangeSet;
 use roundelay::{
@@ -336,7 +336,7 @@ impl Store {
     }
 
     /// Returns whether the limits have room for these messages. If not, they exclude all older ones, too.
-    pub(super) fn admit(&mut self, part: &v1::LogSegment, now_ms: u64) -> bool {
+    pub(super) fn admit(&mut self, part: &peer::LogSegment, now_ms: u64) -> bool {
         let bytes = self.bytes_from(part.end).saturating_add(part.bytes);
         let fits = bytes <= self.bytes_max && !self.is_expired(part.time_ms, now_ms);
         if fits {
@@ -360,24 +360,24 @@ impl Store {
         !self.holes().is_empty()
     }
 
-    pub(super) fn list(&self) -> v1::ListLogResponse {
-        let describe = |segment: &Segment| v1::LogSegment {
+    pub(super) fn list(&self) -> peer::ListLogResponse {
+        let describe = |segment: &Segment| peer::LogSegment {
             first: segment.positions.start,
             end: segment.positions.end,
             bytes: segment.bytes,
             time_ms: segment.time_ms,
         };
         let segments = self.segments.values().map(describe).collect();
-        v1::ListLogResponse { segments, floor: self.known_floor(), ..<_>::default() }
+        peer::ListLogResponse { segments, floor: self.known_floor(), ..<_>::default() }
     }
 
     /// Like [`Self::list`], without the positions that the last audit has yet to read.
-    pub(super) fn list_verified(&self) -> v1::ListLogResponse {
+    pub(super) fn list_verified(&self) -> peer::ListLogResponse {
         let mut list = self.list();
         for segment in take(&mut list.segments) {
             let positions = segment.first..segment.end;
             for Range { start: first, end } in self.unverified.gaps(&positions) {
-                list.segments.push(v1::LogSegment { first, end, ..segment });
+                list.segments.push(peer::LogSegment { first, end, ..segment });
             }
         }
         list

@@ -7,13 +7,13 @@
 mod choice;
 mod follower;
 
-use crate::message_log::MessageLog;
+use crate::{message_log::MessageLog, peer};
 use choice::Candidates;
 use roundelay::{Name, Node};
 use roundelay_agent_core::readiness::Readiness;
 use roundelay_client::{
     api::{Failure, unavailable, unknown, v1},
-    connection::{Client, MemberTarget},
+    connection::{Agent, Client, MemberTarget},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -52,8 +52,9 @@ pub(crate) struct UpstreamMember {
     /// The address of the member, and the credentials for it.
     pub(super) target: MemberTarget,
     pub(crate) calls: Client,
+    pub(crate) peer: peer::Client,
     /// A second connection for ordered messages. On a slow link, they would delay all other calls.
-    pub(crate) messages: Client,
+    pub(crate) messages: Agent,
     /// The last status that the member has reported.
     pub(crate) status: v1::StatusResponse,
     /// When that status has arrived.

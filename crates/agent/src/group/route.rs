@@ -26,11 +26,6 @@ pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long a call may wait for the group. That is enough to remove a silent member, or to begin a new group.
 pub(crate) const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The time limit of a read. It is enough to replace a silent member, and shorter than the limit of commands.
-const READ_TIMEOUT: Duration = Duration::from_millis(4500);
-/// The time limit of a change, which may wait for all members. Their own limit is shorter.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(18);
-
 const SILENT: &str = "the member that this observer uses does not respond";
 
 /// The way from this agent to its group.
@@ -88,23 +83,40 @@ impl Route {
         Own: Future<Output = Result<T, Status>>,
         Relayed: Future<Output = Reply<T>>,
     {
-        let limit = if policy == Policy::Read { READ_TIMEOUT } else { CHANGE_TIMEOUT };
-        let deadline = Instant::now() + limit;
-
+        let deadline = policy.deadline();
         loop {
-            let patience = ANSWER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-            let hop = timeout(patience, self.next_hop()).await.map_err(|_| no_member())?;
+            let own = || own(request.clone());
+            let relayed = |member: &UpstreamMember| relayed(member.calls.clone(), request.clone());
 
-            let Hop::Member(member) = hop else {
-                match own(request.clone()).await {
-                    Err(error) if self.has_moved(&error) => continue,
-                    answer => return answer.map(Response::new),
-                }
-            };
+            if let Some(answer) = self.attempt(policy, deadline, own, relayed).await {
+                return answer.map(Response::new);
+            }
+        }
+    }
 
-            let call = relayed(member.calls.clone(), request.clone());
-            if let Some(reply) = Box::pin(self.relay(policy, &member, call, deadline)).await {
-                return reply;
+    /// Makes one attempt at such a call. Returns None if it has had no effect, and should be repeated at the next hop.
+    pub(crate) async fn attempt<T, Own, Relayed>(
+        &self,
+        policy: Policy,
+        deadline: Instant,
+        own: impl FnOnce() -> Own,
+        relayed: impl FnOnce(&UpstreamMember) -> Relayed,
+    ) -> Option<Result<T, Status>>
+    where
+        Own: Future<Output = Result<T, Status>>,
+        Relayed: Future<Output = Reply<T>>,
+    {
+        let patience = ANSWER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+
+        match timeout(patience, self.next_hop()).await {
+            Err(_) => Some(Err(no_member())),
+            Ok(Hop::Own) => match own().await {
+                Err(error) if self.has_moved(&error) => None,
+                answer => Some(answer),
+            },
+            Ok(Hop::Member(member)) => {
+                let reply = Box::pin(self.relay(policy, &member, relayed(&member), deadline)).await;
+                reply.map(|reply| reply.map(Response::into_inner))
             }
         }
     }

@@ -11,7 +11,7 @@ use super::{
     releaser::Releaser,
     table::{LockTable, Usage},
 };
-use crate::group::GroupState;
+use crate::{group::GroupState, peer};
 use futures_util::future::BoxFuture;
 use roundelay::{
     Guard, LockError, LockName, Node,
@@ -236,7 +236,7 @@ impl Acquirer {
         &self,
         call: &LockCall,
         grant: &Grant,
-        request: v1::TakeHoldRequest,
+        request: peer::TakeHoldRequest,
     ) -> BoxFuture<'_, Result<v1::Hold, Status>> {
         match grant {
             Grant::Own(guard, _) => {
@@ -431,7 +431,10 @@ impl Acquirer {
 
         match granted {
             Ok(guard) => Ok(guard),
-            Err(error) => Err(Box::pin(self.explain(&error, &call.lock)).await),
+            Err(error) => match Box::pin(self.explain(&error, &call.lock)).await {
+                Some(refusal) => Err(refusal),
+                None => Err(Box::pin(self.cannot_know()).await),
+            },
         }
     }
 
@@ -465,8 +468,10 @@ impl Acquirer {
                 Err(error) => error,
             };
 
-            if self.is_final(&error, call, asked).await {
-                return Err(self.explain(&error, &call.lock).await);
+            if self.is_final(&error, call, asked).await
+                && let Some(refusal) = self.explain(&error, &call.lock).await
+            {
+                return Err(refusal);
             }
             let wait_max = if self.group.has(Need::Vote) { limit } else { QUORUM_WAIT };
             if started.elapsed() >= wait_max {
@@ -502,40 +507,46 @@ impl Acquirer {
         }
     }
 
-    /// The error for a client that does not get the lock.
-    async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
+    /// The error for a client that does not get the lock. None if the agent cannot know whether the lock is free.
+    async fn explain(&self, error: &LockError, lock: &LockName) -> Option<Status> {
         if let Some(obstacle) = self.group.init.obstacle().await {
-            return obstacle;
+            return Some(obstacle);
         }
 
         let code = match error {
-            LockError::NotStarted => return unavailable("the agent is not in a group yet"),
-            LockError::NotAvailable if !self.group.has(Need::Vote) => {
-                return self.cannot_know().await;
+            LockError::NotStarted => return Some(unavailable("the agent is not in a group yet")),
+            LockError::NotAvailable => return self.explain_busy(lock).await,
+            LockError::OtherKind { .. } => {
+                let holders = self.table.holders(lock).await.ok();
+                let holders = holders.as_ref().and_then(describe_holders);
+                let rest = holders.map_or_default(|holders| format!("; it is {holders}"));
+                return Some(refused(Code::FailedPrecondition, format!("{error}{rest}")));
             }
-            LockError::NotAvailable => Code::DeadlineExceeded,
-            LockError::OtherKind { .. } | LockError::NoLock => Code::FailedPrecondition,
+            LockError::NoLock => Code::FailedPrecondition,
             LockError::NoSuchPermits | LockError::BadName(_) => Code::InvalidArgument,
             LockError::TooMany | LockError::FencesUsedUp => Code::ResourceExhausted,
             LockError::Leaving | LockError::Stopped => Code::Unavailable,
         };
+        Some(refused(code, error))
+    }
 
-        let holders = match error {
-            LockError::NotAvailable | LockError::OtherKind { .. } => {
-                self.table.holders(lock).await.ok()
-            }
-            _ => None,
-        };
-        match holders.as_ref().and_then(describe_holders) {
-            Some(holders) if *error == LockError::NotAvailable => {
-                match jobs::list::leftover_under(lock, &self.table).await {
-                    Some(leftover) => refused(code, format!("{holders}; {leftover}")),
-                    None => refused(code, holders),
-                }
-            }
-            Some(holders) => refused(code, format!("{error}; it is {holders}")),
-            None => refused(code, error),
+    async fn explain_busy(&self, lock: &LockName) -> Option<Status> {
+        if !self.group.has(Need::Vote) {
+            return Some(self.cannot_know().await);
         }
+
+        let listed = self.table.holders(lock).await.unwrap_or_default();
+        let text = match describe_holders(&listed) {
+            Some(holders) => match jobs::list::leftover_under(lock, &self.table).await {
+                Some(leftover) => format!("{holders}; {leftover}"),
+                None => holders,
+            },
+            // The holder has just gone.
+            None if listed.silent.is_empty() => LockError::NotAvailable.to_string(),
+            // The silent members may be the only obstacle.
+            None => return None,
+        };
+        Some(refused(Code::DeadlineExceeded, text))
     }
 
     async fn cannot_know(&self) -> Status {

@@ -10,7 +10,10 @@ use super::{
     holds::is_broken,
     local_holds::{RenewedHold, State},
 };
-use crate::group::{route::Timed, stray};
+use crate::{
+    group::{route::Timed, stray},
+    peer,
+};
 use futures_util::{
     FutureExt as _,
     future::{BoxFuture, FusedFuture, OptionFuture},
@@ -440,7 +443,7 @@ impl Driver<'_> {
         let grant = self.grant.as_ref().expect("the session has a guard");
 
         let ttl = call.ttl_with(acquirer.lease_of(call, grant)).unwrap_or_default();
-        let request = v1::TakeHoldRequest {
+        let request = peer::TakeHoldRequest {
             id: id.0,
             ttl_ms: ttl.as_millis() as u64,
             detached: call.is_detached,
@@ -567,7 +570,7 @@ impl Driver<'_> {
     }
 
     async fn finish_job(&mut self, result: RunResult) -> Result<(), Status> {
-        let request = v1::FinishJobRequest {
+        let request = peer::FinishJobRequest {
             lock: self.call.lock.to_string(),
             fence: self.first.fence,
             exit_code: result.exit_code,

@@ -1,7 +1,10 @@
 //! The calls that the agent of a holder makes at any member. They wait until one answers, so they need a time limit.
 
 use super::holds::MemberHolds;
-use crate::group::route::{Callee, Route, Timed};
+use crate::{
+    group::route::{Callee, Route, Timed},
+    peer,
+};
 use futures_util::Stream;
 use roundelay_agent_core::{attempt::HoldIds, readiness::Need};
 use roundelay_client::api::{unavailable, v1};
@@ -12,7 +15,7 @@ use tonic::Status;
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The ids of some holds, and the answer to their renewal.
-pub(super) type Renewal = Timed<(Vec<u64>, v1::RenewHoldsResponse)>;
+pub(super) type Renewal = Timed<(Vec<u64>, peer::RenewHoldsResponse)>;
 
 #[derive(Clone)]
 pub(crate) struct HoldCalls(pub(crate) Arc<MemberHolds>);
@@ -22,7 +25,9 @@ impl HoldCalls {
         let renew = |callee| async move {
             match callee {
                 Callee::Own => self.own()?.renew(request.clone()).await,
-                Callee::Other(mut calls) => Ok(calls.renew(request.clone()).await?.into_inner()),
+                Callee::Other { mut calls, .. } => {
+                    Ok(calls.renew(request.clone()).await?.into_inner())
+                }
             }
         };
         self.route().call_any(PATIENCE, renew).await
@@ -36,11 +41,11 @@ impl HoldCalls {
     ) -> Result<(Renewal, impl Stream<Item = Renewal>), Status> {
         let renew = move |callee| {
             let ids = list();
-            let request = v1::RenewHoldsRequest { holds: ids.clone() };
+            let request = peer::RenewHoldsRequest { holds: ids.clone() };
             async move {
                 let answer = match callee {
                     Callee::Own => self.own()?.renew_all(request).await?,
-                    Callee::Other(mut calls) => calls.renew_holds(request).await?.into_inner(),
+                    Callee::Other { mut peer, .. } => peer.renew_holds(request).await?.into_inner(),
                 };
                 Ok((ids, answer))
             }
@@ -54,18 +59,18 @@ impl HoldCalls {
             let request = v1::HoldRequest { lock: lock.into(), hold: first.to_string(), further };
             match callee {
                 Callee::Own => self.own()?.end(request).await,
-                Callee::Other(mut calls) => calls.end_hold(request).await.map(drop),
+                Callee::Other { mut peer, .. } => peer.end_hold(request).await.map(drop),
             }
         };
         // An error means that they have ended already.
         drop(self.route().call_any(PATIENCE, end).await);
     }
 
-    pub(super) async fn finish_job(&self, request: &v1::FinishJobRequest) -> Result<(), Status> {
+    pub(super) async fn finish_job(&self, request: &peer::FinishJobRequest) -> Result<(), Status> {
         let finish = |callee| async move {
             match callee {
                 Callee::Own => self.own()?.finish_job(request.clone()).await,
-                Callee::Other(mut calls) => calls.finish_job(request.clone()).await.map(drop),
+                Callee::Other { mut peer, .. } => peer.finish_job(request.clone()).await.map(drop),
             }
         };
         self.route().call_any(PATIENCE, finish).await.map(drop)
@@ -73,12 +78,14 @@ impl HoldCalls {
 
     pub(super) async fn withdraw_run(
         &self,
-        request: &v1::WithdrawRunRequest,
+        request: &peer::WithdrawRunRequest,
     ) -> Result<(), Status> {
         let withdraw = |callee| async move {
             match callee {
                 Callee::Own => self.own()?.withdraw_run(request.clone()).await,
-                Callee::Other(mut calls) => calls.withdraw_run(request.clone()).await.map(drop),
+                Callee::Other { mut peer, .. } => {
+                    peer.withdraw_run(request.clone()).await.map(drop)
+                }
             }
         };
         self.route().call_any(PATIENCE, withdraw).await.map(drop)

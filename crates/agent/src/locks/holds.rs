@@ -9,6 +9,7 @@ use crate::group::{
     GroupState,
     route::{GROUP_TIMEOUT, Timed},
 };
+use crate::peer;
 use roundelay::{
     Guard, LockName, Node,
     core::time::longest_elsewhere,
@@ -43,7 +44,7 @@ impl MemberHolds {
     /// Stores a lock as a hold for the client of an observer.
     pub(crate) async fn take_for_observer(
         &self,
-        request: v1::TakeHoldRequest,
+        request: peer::TakeHoldRequest,
     ) -> Result<v1::Hold, Status> {
         let lost = || explain_take(&HoldError::Lost);
         let (guard, owner) = self.grants.guard(request.ticket).ok_or_else(lost)?;
@@ -69,14 +70,14 @@ impl MemberHolds {
 
     pub(crate) async fn renew_all(
         &self,
-        request: v1::RenewHoldsRequest,
-    ) -> Result<v1::RenewHoldsResponse, Status> {
+        request: peer::RenewHoldsRequest,
+    ) -> Result<peer::RenewHoldsResponse, Status> {
         let ids = request.holds.iter().copied().map(HoldId).collect();
         let results = self.in_group(self.node.renew_holds(ids)).await?;
 
         let obstacle = self.node.holds_status().await.obstacle;
         let must_return = obstacle == Some(HoldError::Stalled);
-        let mut answer = v1::RenewHoldsResponse { must_return, ..Default::default() };
+        let mut answer = peer::RenewHoldsResponse { must_return, ..Default::default() };
         for (id, result) in request.holds.into_iter().zip(results) {
             match result {
                 Renewal::Extended(_) => {}
@@ -115,7 +116,10 @@ impl MemberHolds {
         }
     }
 
-    pub(crate) async fn withdraw_run(&self, request: v1::WithdrawRunRequest) -> Result<(), Status> {
+    pub(crate) async fn withdraw_run(
+        &self,
+        request: peer::WithdrawRunRequest,
+    ) -> Result<(), Status> {
         let lock = lock_name(&request.lock).map_err(invalid)?;
         let call = jobs::request(&request.job.unwrap_or_default(), &lock).map_err(invalid)?;
 
@@ -123,8 +127,8 @@ impl MemberHolds {
         self.in_group(withdraw).await?.map_err(unknown)
     }
 
-    pub(crate) async fn finish_job(&self, request: v1::FinishJobRequest) -> Result<(), Status> {
-        let v1::FinishJobRequest { lock, fence, exit_code, duration_ms, failure } = request;
+    pub(crate) async fn finish_job(&self, request: peer::FinishJobRequest) -> Result<(), Status> {
+        let peer::FinishJobRequest { lock, fence, exit_code, duration_ms, failure } = request;
         let lock = lock_name(&lock).map_err(invalid)?;
         let outcome = Outcome { duration_ms, exit_code };
         let failure = to_failure(failure);
@@ -187,7 +191,7 @@ pub(crate) async fn take(
     node: &Node,
     guard: &Guard,
     owner: Owner,
-    request: v1::TakeHoldRequest,
+    request: peer::TakeHoldRequest,
 ) -> Result<v1::Hold, Status> {
     let asked = Instant::now();
     let lease = node.view().ok_or_else(|| explain_take(&HoldError::Outside))?.lease;

@@ -13,6 +13,7 @@ use crate::group::{
     observer::{ANSWER_TIMEOUT, no_member, relay_error},
     route::{Dialed, Hop, RETRY_DELAY, Route, Timed},
 };
+use crate::peer;
 use roundelay::Time;
 use roundelay_agent_core::{readiness::Need, session::Loss, timing::local_deadline};
 use roundelay_client::{
@@ -50,6 +51,7 @@ pub(crate) struct RelayedLock {
     /// Signals each new deadline.
     pub(super) extended: Arc<Notify>,
     calls: Client,
+    peer: peer::Client,
     /// A task updates this from the events of the member, until the lock is dropped.
     validity: watch::Receiver<Validity>,
 }
@@ -146,13 +148,13 @@ impl RelayedLock {
     /// Asks the member to store the lock as a hold.
     pub(super) fn take_hold(
         &self,
-        request: v1::TakeHoldRequest,
+        request: peer::TakeHoldRequest,
     ) -> impl Future<Output = Result<v1::Hold, Status>> + use<> {
-        let request = v1::TakeHoldRequest { ticket: self.granted.ticket, ..request };
-        let mut calls = self.calls.clone();
+        let request = peer::TakeHoldRequest { ticket: self.granted.ticket, ..request };
+        let mut peer = self.peer.clone();
 
         async move {
-            match timeout(SLOW_TIMEOUT, calls.take_hold(request)).await {
+            match timeout(SLOW_TIMEOUT, peer.take_hold(request)).await {
                 Ok(Ok(hold)) => Ok(hold.into_inner()),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(unknown(SILENT)),
@@ -167,7 +169,7 @@ impl RelayedLock {
         call: &LockCall,
         has_majority_elsewhere: impl Fn() -> bool,
     ) -> Result<Self, NotGranted> {
-        let Dialed { mut calls, status } = *member;
+        let Dialed { mut calls, peer, status } = *member;
         let clock = Timed { asked: status.asked, answer: status.answer.clock_ns };
 
         // The member accepts the call at once, and reports the grant later.
@@ -204,7 +206,7 @@ impl RelayedLock {
         let (updates, validity) = watch::channel(Validity { deadline, lost: None });
         let extended = Arc::new(Notify::new());
         tokio::spawn(follow_renewals(events, calls.clone(), clock, updates, extended.clone()));
-        Ok(Self { granted, due, waited: Duration::ZERO, extended, calls, validity })
+        Ok(Self { granted, due, waited: Duration::ZERO, extended, calls, peer, validity })
     }
 
     /// How long the lock stays valid without a renewal.

@@ -8,7 +8,7 @@ use super::{
     hold_file::HoldFile,
     local_holds::{LocalHolds, ORPHAN_PAUSE, Orphan, State},
 };
-use crate::group::route::GROUP_TIMEOUT;
+use crate::{group::route::GROUP_TIMEOUT, peer};
 use futures_util::{StreamExt as _, stream};
 use roundelay::holds::HoldId;
 use roundelay_agent_core::{attempt::HoldIds, timing::SECOND_RELEASE_DELAY};
@@ -63,7 +63,7 @@ impl Releaser {
     /// Like [`Self::withdraw_run`], without waiting.
     pub(super) fn begin_withdrawal(&self, call: &v1::LockRequest, fence: u64) -> JoinHandle<()> {
         let request =
-            v1::WithdrawRunRequest { lock: call.lock.clone(), job: call.job.clone(), fence };
+            peer::WithdrawRunRequest { lock: call.lock.clone(), job: call.job.clone(), fence };
         let calls = self.calls.clone();
         tokio::spawn(
             async move { drop(timeout(WITHDRAW_TIMEOUT, calls.withdraw_run(&request)).await) },

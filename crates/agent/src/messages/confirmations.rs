@@ -101,7 +101,7 @@ impl Messages {
     ///
     /// An agent that is cut off takes all others for dead, so it would be the whole audience of "all". Such a message
     /// needs a receipt, like one without an audience.
-    pub(super) async fn confirm_for_audience(
+    pub(crate) async fn confirm_for_audience(
         &self,
         sequence: u64,
         audience: v1::Audience,

@@ -6,12 +6,12 @@
 use crate::{
     group::{GroupState, route::GROUP_TIMEOUT},
     message_log::{MessageLog, id_window},
+    peer,
 };
 use futures_util::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use roundelay::{MessageId, Node, core::view::Member, file};
 use roundelay_agent_core::id_survey::{IdSurvey, PAUSE_MIN};
-use roundelay_client::api::v1;
 use std::{
     collections::{BTreeMap, HashSet},
     fs, io,
@@ -35,7 +35,7 @@ pub(crate) struct EarlierIds {
 #[derive(Default)]
 struct Known {
     group: u64,
-    ids: BTreeMap<MessageId, v1::SentId>,
+    ids: BTreeMap<MessageId, peer::SentId>,
     survey: IdSurvey,
 }
 
@@ -63,15 +63,15 @@ impl EarlierIds {
     }
 
     /// Returns the message with this id, if it still counts.
-    pub(super) fn find(&self, id: MessageId) -> Option<v1::SentId> {
+    pub(super) fn find(&self, id: MessageId) -> Option<peer::SentId> {
         self.known().ids.get(&id).copied().filter(|sent| self.counts(sent))
     }
 
     /// Returns all ids that still count, including those of the log.
-    pub(crate) fn all(&self) -> v1::SentIdsResponse {
+    pub(crate) fn all(&self) -> peer::SentIdsResponse {
         let known = self.known();
         let earlier = known.ids.values().copied().filter(|sent| self.counts(sent));
-        v1::SentIdsResponse { group: known.group, ids: earlier.chain(self.log.ids()).collect() }
+        peer::SentIdsResponse { group: known.group, ids: earlier.chain(self.log.ids()).collect() }
     }
 
     /// Asks each member until it answers, so that the ids outlast a replacement of the machines. Never returns.
@@ -157,7 +157,7 @@ impl EarlierIds {
     async fn ask(&self, member: Member) -> anyhow::Result<()> {
         // Without a key, no later attempt would reach the member either.
         if let Some(mut dialed) = self.group.dial(&member.name).await? {
-            let answer = dialed.calls.sent_ids(v1::SentIdsRequest {}).await?;
+            let answer = dialed.peer.sent_ids(peer::SentIdsRequest {}).await?;
             self.known().add(answer.into_inner());
         }
 
@@ -166,7 +166,7 @@ impl EarlierIds {
         Ok(())
     }
 
-    fn counts(&self, sent: &v1::SentId) -> bool {
+    fn counts(&self, sent: &peer::SentId) -> bool {
         self.log.reached().saturating_sub(sent.position) < id_window()
     }
 
@@ -176,7 +176,7 @@ impl EarlierIds {
 }
 
 impl Known {
-    fn add(&mut self, theirs: v1::SentIdsResponse) {
+    fn add(&mut self, theirs: peer::SentIdsResponse) {
         if theirs.group != self.group {
             return;
         }
@@ -193,8 +193,9 @@ impl Known {
 }
 
 /// Reads the file. A damaged one is set aside, which `doctor` reports.
-fn load(path: &Path) -> Option<v1::SentIdsResponse> {
-    let saved = fs::read(path).ok().and_then(|bytes| v1::SentIdsResponse::decode(&bytes[..]).ok());
+fn load(path: &Path) -> Option<peer::SentIdsResponse> {
+    let saved =
+        fs::read(path).ok().and_then(|bytes| peer::SentIdsResponse::decode(&bytes[..]).ok());
     if saved.is_none() && path.exists() {
         // A rename would look like a deletion to the running node.
         let copied = fs::copy(path, path.with_added_extension(file::DAMAGED));

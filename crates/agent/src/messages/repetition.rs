@@ -3,9 +3,16 @@
 //! An agent looks for the id before it sends the message. Two attempts may still be under way at once, so the logs also
 //! hide the second copy from readers.
 
-use super::{Messages, send_error};
+use super::{
+    Messages,
+    rumor_log::{Entry, Retention},
+    send_error,
+};
 use bytes::Bytes;
-use roundelay::{MessageId, SendError, core::id::hash64};
+use roundelay::{
+    MessageId, SendError,
+    core::{gossip::Stamp, id::hash64},
+};
 use roundelay_client::api::{UNKNOWN, invalid, refused, series_name, v1, with_outcome};
 use tonic::{Code, Status};
 
@@ -29,19 +36,19 @@ impl Accepted {
 }
 
 /// Keeps a pipe that runs again from repeating the lines whose ids have expired.
-pub(super) struct ExpiryCheck {
+pub(crate) struct ExpiryCheck {
     is_due: bool,
 }
 
 impl ExpiryCheck {
-    pub(super) fn new(id: Option<&v1::MessageId>) -> Self {
+    pub(crate) fn new(id: Option<&v1::MessageId>) -> Self {
         Self {
             is_due: id.is_some_and(|id| id.is_sequential && !id.is_new && id.repetition.is_none()),
         }
     }
 
     /// Checks a message whose id is unknown. If the first such message is new, all later ones are.
-    pub(super) fn check(&mut self, is_forgotten: impl FnOnce() -> bool) -> Result<(), Status> {
+    pub(crate) fn check(&mut self, is_forgotten: impl FnOnce() -> bool) -> Result<(), Status> {
         if std::mem::take(&mut self.is_due) && is_forgotten() {
             return Err(undecidable(
                 "an earlier run with this id has sent later lines, and the id no longer protects this one; send only the missing lines, with a new id",
@@ -52,7 +59,7 @@ impl ExpiryCheck {
 }
 
 /// Converts the id of a call. The same series on another `topic` is another one.
-pub(super) fn to_id(id: &v1::MessageId, topic: &str) -> Result<MessageId, Status> {
+pub(crate) fn to_id(id: &v1::MessageId, topic: &str) -> Result<MessageId, Status> {
     let name = series_name(&id.series).map_err(invalid)?;
     Ok(MessageId::new(&format!("{topic}\n{name}"), id.number))
 }
@@ -73,7 +80,7 @@ pub(super) fn other_content() -> Status {
     )
 }
 
-pub(super) fn undecidable(reason: &str) -> Status {
+pub(crate) fn undecidable(reason: &str) -> Status {
     let text = format!("the message is not repeated, because {reason}");
     with_outcome(Code::OutOfRange, text, UNKNOWN)
 }
@@ -115,6 +122,20 @@ impl Messages {
             }
             () = self.node.wait_role(true) => Err(SendError::Unknown),
         }
+    }
+
+    /// Returns the sequence number and the stamp of the first rumor with this id, if the log has one.
+    pub(crate) fn earlier_rumor(
+        &self,
+        id: MessageId,
+        payload: &[u8],
+        retention: Retention,
+    ) -> Result<Option<(u64, Stamp)>, Status> {
+        let examine = |first: Entry<'_>| {
+            let is_same = first.payload()[..] == *payload && first.retention() == retention;
+            is_same.then(|| (first.sequence(), first.stamp())).ok_or_else(other_content)
+        };
+        self.rumors.find(id, examine).transpose()
     }
 
     /// The position of the first ordered message with this id, if there is one.

@@ -182,7 +182,7 @@ impl RumorLog {
     }
 
     /// Whether the log lacks this id, but has a later one of its series.
-    pub(super) fn has_forgotten(&self, id: MessageId) -> bool {
+    pub(crate) fn has_forgotten(&self, id: MessageId) -> bool {
         let stored = self.stored.borrow();
         let mut ids = stored.entries().filter_map(|entry| entry.stamp().id);
         stored.first_with(id, Now::read()).is_none() && ids.any(|it| follows(it, id))

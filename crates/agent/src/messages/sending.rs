@@ -248,7 +248,7 @@ impl<S: Stream<Item = Result<v1::SendBatch, Status>> + Unpin> Pipe<S> {
             v1::SendBatch { payloads, machine: self.sender.to_string(), id: self.id.clone() };
         let batch = stream::iter([batch]).inspect(move |_| taken.store(true, Ordering::Release));
 
-        let mut answers = match member.messages.clone().send_stream(batch).boxed().await {
+        let mut answers = match member.messages.calls.clone().send_stream(batch).boxed().await {
             Ok(answers) => answers.into_inner(),
             // The connection had ended before it read the batch.
             Err(_) if !is_taken.load(Ordering::Acquire) => {
@@ -324,7 +324,7 @@ impl Messages {
     }
 
     /// Refuses a new message or value while the group keeps a member with a full disk.
-    pub(super) fn check_disks(&self, content: &str) -> Result<(), Status> {
+    pub(crate) fn check_disks(&self, content: &str) -> Result<(), Status> {
         let names = self.node.full_members();
         if names.is_empty() {
             return Ok(());

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     admission::{Caller, Origin},
     locks::call::ClosedByAgent,
+    peer::peer_server::{Peer as _, PeerServer},
 };
 use axum::Router;
 use futures_util::future::{BoxFuture, FutureExt as _};
@@ -33,6 +34,8 @@ use std::{
 use tokio::sync::watch;
 use tonic::{Code, Status, body::Body};
 use tower::Service as _;
+
+const PEER_PATH: &str = "/roundelay.peer.v1.Peer/";
 
 /// The part of the agent that answers requests. Connections stay open when it changes.
 #[derive(Clone)]
@@ -171,21 +174,23 @@ impl Stage {
 
 /// Makes a call. Its large requests and answers wait for their turn.
 async fn dispatch(service: Service, budgets: &Budgets, request: Request<Body>) -> Response<Body> {
-    let Budgets { publish, send, set, get, readers, agents } = budgets;
-    let (request, _turn) = match request.uri().path().strip_prefix(SERVICE_PATH).unwrap_or_default()
-    {
+    let Budgets { publish, send, set, get, readers, .. } = budgets;
+    let path = request.uri().path();
+    if let Some(call) = path.strip_prefix(PEER_PATH).map(str::to_owned) {
+        return dispatch_for_peer(service, budgets, &call, request).await;
+    }
+
+    let (request, _turn) = match path.strip_prefix(SERVICE_PATH).unwrap_or_default() {
         "Listen" => return answers::serve(request, readers, |it| service.listen(it)).await,
         "Subscribe" => return answers::serve(request, readers, |it| service.subscribe(it)).await,
         "Deliveries" => return answers::serve(request, readers, |it| service.deliveries(it)).await,
-        "FollowLog" => return answers::serve(request, agents, |it| service.follow_log(it)).await,
-        "ReadLog" => return answers::serve(request, agents, |it| one(service.read_log(it))).await,
         "Values" => return answers::serve(request, get, |it| one(service.values(it))).await,
 
         "Publish" => uploads::in_turn(request, publish, Requests::One),
         "PublishStream" => uploads::in_turn(request, publish, Requests::Many),
         "Send" => uploads::in_turn(request, send, Requests::One),
         "SendStream" => uploads::in_turn(request, send, Requests::Many),
-        "Retain" | "ChangeValue" => uploads::in_turn(request, set, Requests::One),
+        "Retain" => uploads::in_turn(request, set, Requests::One),
         _ => (request, Turn::default()),
     };
 
@@ -193,6 +198,27 @@ async fn dispatch(service: Service, budgets: &Budgets, request: Request<Body>) -
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(ANSWER_BYTES_MAX);
     let Ok(answer) = agent.call(request).await;
+    answer
+}
+
+/// Like [`dispatch`], for the call of another agent.
+async fn dispatch_for_peer(
+    service: Service,
+    Budgets { set, agents, .. }: &Budgets,
+    call: &str,
+    request: Request<Body>,
+) -> Response<Body> {
+    let (request, _turn) = match call {
+        "FollowLog" => return answers::serve(request, agents, |it| service.follow_log(it)).await,
+        "ReadLog" => return answers::serve(request, agents, |it| one(service.read_log(it))).await,
+        "ChangeValue" => uploads::in_turn(request, set, Requests::One),
+        _ => (request, Turn::default()),
+    };
+
+    let mut peer = PeerServer::new(service.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(ANSWER_BYTES_MAX);
+    let Ok(answer) = peer.call(request).await;
     answer
 }
 

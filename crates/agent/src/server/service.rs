@@ -1,7 +1,8 @@
-//! The gRPC service. Each method passes its call to the responsible part of the agent.
+//! The gRPC service for clients. Each method passes its call to the responsible part of the agent.
 
 mod facts;
 mod membership;
+mod peers;
 
 use super::{
     answers::Items,
@@ -22,7 +23,6 @@ use crate::{
         breaking,
         call::{ClosedByAgent, LockCall},
         drain::{Drain, Purpose},
-        fencing::Fencing,
         grants::{Grants, Work},
         holds::{MemberHolds, with_validity},
         jobs,
@@ -33,6 +33,7 @@ use crate::{
     message_log::MessageLog,
     messages::{Messages, streaming, subscription},
     status::{StatusSource, examine::Examiner},
+    values::Values,
 };
 use futures_util::{StreamExt as _, stream};
 use roundelay::{ForgetError, Name, Node};
@@ -53,11 +54,11 @@ pub(crate) struct Calls {
     pub(crate) group: Arc<GroupState>,
     pub(crate) sessions: LockSessions,
     pub(crate) grants: Arc<Grants>,
-    pub(crate) fencing: Arc<Fencing>,
     pub(crate) drain: Arc<Drain>,
     pub(crate) holds: Arc<MemberHolds>,
     pub(crate) table: Arc<LockTable>,
     pub(crate) messages: Arc<Messages>,
+    pub(crate) values: Values,
     pub(crate) log: Arc<MessageLog>,
     pub(crate) archive: Arc<Archive>,
     pub(crate) status: Arc<StatusSource>,
@@ -219,7 +220,6 @@ impl v1::agent_server::Agent for Service {
     type LockStream = Items<v1::LockEvent>;
     type SubscribeStream = Items<v1::Rumor>;
     type DeliveriesStream = Items<v1::Delivery>;
-    type FollowLogStream = Items<v1::Delivery>;
     type ListenStream = Items<v1::ListenEvent>;
     type PublishStreamStream = Items<v1::PublishedBatch>;
     type SendStreamStream = Items<v1::SentBatch>;
@@ -348,38 +348,6 @@ impl v1::agent_server::Agent for Service {
     async fn break_holder(&self, request: Request<v1::BreakRequest>) -> Reply<v1::BreakResponse> {
         request.get_ref().holder.ok_or_else(|| invalid("the request names no holder"))?;
         self.r#break(request).await
-    }
-
-    async fn take_hold(&self, request: Request<v1::TakeHoldRequest>) -> Reply<v1::Hold> {
-        self.granter().await?.take_for_observer(request.into_inner()).await.map(Response::new)
-    }
-
-    async fn renew_holds(
-        &self,
-        request: Request<v1::RenewHoldsRequest>,
-    ) -> Reply<v1::RenewHoldsResponse> {
-        self.member().await?.renew_all(request.into_inner()).await.map(Response::new)
-    }
-
-    async fn end_hold(&self, request: Request<v1::HoldRequest>) -> Reply<v1::ReleaseResponse> {
-        self.member().await?.end(request.into_inner()).await?;
-        Ok(Response::new(v1::ReleaseResponse {}))
-    }
-
-    async fn finish_job(
-        &self,
-        request: Request<v1::FinishJobRequest>,
-    ) -> Reply<v1::FinishJobResponse> {
-        self.member().await?.finish_job(request.into_inner()).await?;
-        Ok(Response::new(v1::FinishJobResponse {}))
-    }
-
-    async fn withdraw_run(
-        &self,
-        request: Request<v1::WithdrawRunRequest>,
-    ) -> Reply<v1::FinishJobResponse> {
-        self.member().await?.withdraw_run(request.into_inner()).await?;
-        Ok(Response::new(v1::FinishJobResponse {}))
     }
 
     async fn locks(&self, request: Request<v1::LocksRequest>) -> Reply<v1::LocksResponse> {
@@ -546,26 +514,18 @@ impl v1::agent_server::Agent for Service {
         let turn = Turn::of(&request);
         self.calls
             .messages
-            .publish_plain(request.into_inner(), || turn.end())
+            .publish_one(request.into_inner(), || turn.end())
             .await
             .map(Response::new)
     }
 
     async fn retain(&self, request: Request<v1::RetainRequest>) -> Reply<v1::PublishResponse> {
-        let Calls { messages, fencing, .. } = &*self.calls;
         let turn = Turn::of(&request);
-        messages.retain(request.into_inner(), fencing, || turn.end()).await.map(Response::new)
+        self.calls.values.change(request.into_inner(), || turn.end()).await.map(Response::new)
     }
 
     async fn values(&self, request: Request<v1::ValuesRequest>) -> Reply<v1::ValuesResponse> {
-        self.calls.messages.values(request.into_inner()).await.map(Response::new)
-    }
-
-    async fn change_value(
-        &self,
-        request: Request<v1::ChangeValueRequest>,
-    ) -> Reply<v1::ChangeValueResponse> {
-        self.calls.messages.change_for_observer(request.into_inner()).await.map(Response::new)
+        self.calls.values.read(request.into_inner()).await.map(Response::new)
     }
 
     async fn report_progress(&self, request: Request<v1::Progress>) -> Reply<v1::ProgressResponse> {
@@ -623,37 +583,10 @@ impl v1::agent_server::Agent for Service {
         Ok(response)
     }
 
-    async fn follow_log(
-        &self,
-        request: Request<v1::DeliveriesRequest>,
-    ) -> Reply<Self::FollowLogStream> {
-        let archive = Arc::clone(&self.calls.archive);
-        let (_, deliveries) = archive.follow(request.into_inner(), Depth::Memory);
-        Ok(Response::new(deliveries.boxed()))
-    }
-
-    async fn list_log(&self, request: Request<v1::ListLogRequest>) -> Reply<v1::ListLogResponse> {
-        self.calls.archive.list_for_agent(request.into_inner()).await.map(Response::new)
-    }
-
-    async fn read_log(&self, request: Request<v1::ReadLogRequest>) -> Reply<v1::LogBatch> {
-        self.calls.archive.read_for_agent(request.into_inner()).await.map(Response::new)
-    }
-
     async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {
         let request = request.into_inner();
         let addresses = self.calls.status.roster.locate(&request.dead).await;
         recovery::force(&self.calls.node, request, addresses).await.map(Response::new)
-    }
-
-    async fn sent_ids(&self, _: Request<v1::SentIdsRequest>) -> Reply<v1::SentIdsResponse> {
-        let ids = &self.calls.messages.earlier_ids;
-        ids.note_group().await;
-        Ok(Response::new(ids.all()))
-    }
-
-    async fn summary(&self, _: Request<v1::SummaryRequest>) -> Reply<v1::SummaryResponse> {
-        Ok(Response::new(self.calls.messages.rumors.summary().await))
     }
 
     async fn last_view(&self, _: Request<v1::LastViewRequest>) -> Reply<v1::LastViewResponse> {

@@ -14,12 +14,14 @@ use crate::{
 use anyhow::anyhow;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use printer::Printer;
+use printer::{Printer, Subject};
 use roundelay::Limits;
 use roundelay_client::{
     link::{Link, Patience},
+    values::{Change, Mode, Terms},
     waits::Wait,
-    writer::{Channel, Mode, Retention, Writer},
+    writer::{Channel, Writer},
+    writing::Outgoing,
 };
 use roundelay_program::{Shutdown, Usage, output::Output};
 use std::{
@@ -38,22 +40,21 @@ const LONG_PIPE: &str = "warning: --id cannot protect this much input, so do not
 pub(super) async fn publish(args: Publish) -> anyhow::Result<ExitCode> {
     let Publish { topic, mut message, wait: audience, retain, remove, change } = args;
     let mode = mode(&change);
-    let has_lines = message.text.is_none() && message.file.is_none();
 
-    let retention = if remove {
+    if remove {
         message.text = Some(String::new());
-        Retention::Remove
     } else if retain {
         let reason =
             "--retain needs one message; give its text, or use --file FILE (- for all of stdin)";
-        anyhow::ensure!(!has_lines, Usage(reason.into()));
-        Retention::Retain
+        anyhow::ensure!(message.text.is_some() || message.file.is_some(), Usage(reason.into()));
     } else {
         let reason = "--local and conditions apply to values; add --retain or --remove";
         anyhow::ensure!(mode == Mode::Confirmed, Usage(reason.into()));
-        Retention::None
-    };
-    Command::new(message, Channel::Topic { topic, retention, mode, audience }).run().await
+        return write_messages(message, Channel::Topic { topic, audience }).await;
+    }
+
+    let on_empty = if remove { OnEmpty::Accept } else { OnEmpty::Warn };
+    change_value(message, Terms { topic, is_removal: remove, mode, audience }, on_empty).await
 }
 
 pub(super) async fn set(Set { topic, mut message, wait, change }: Set) -> anyhow::Result<ExitCode> {
@@ -63,13 +64,42 @@ pub(super) async fn set(Set { topic, mut message, wait, change }: Set) -> anyhow
         message.file = Some("-".into());
     }
 
-    let channel =
-        Channel::Topic { topic, retention: Retention::Retain, mode: mode(&change), audience: wait };
-    Command { refuses_empty: true, ..Command::new(message, channel) }.run().await
+    let terms = Terms { topic, is_removal: false, mode: mode(&change), audience: wait };
+    change_value(message, terms, OnEmpty::Refuse).await
 }
 
 pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
-    Command::new(message, Channel::Order).run().await
+    write_messages(message, Channel::Order).await
+}
+
+async fn write_messages(args: MessageArgs, channel: Channel) -> anyhow::Result<ExitCode> {
+    let (subject, on_empty) = match channel {
+        Channel::Order => (Subject::Ordered, OnEmpty::Accept),
+        Channel::Topic { .. } => (Subject::Published, OnEmpty::Warn),
+    };
+    let writer = Writer::new(channel, args.id.clone());
+    let command = Command::new(args, writer, subject);
+
+    let write = async |link: &mut Link| {
+        if command.args.text.is_none() && command.args.file.is_none() {
+            command.write_lines(link).await
+        } else {
+            command.write_one(link, on_empty).await
+        }
+    };
+    command.run(Patience::within(command.args.call.timeout), write).await
+}
+
+async fn change_value(
+    args: MessageArgs,
+    terms: Terms,
+    on_empty: OnEmpty,
+) -> anyhow::Result<ExitCode> {
+    let change = Change::new(terms.clone(), args.id.clone());
+    let command = Command::new(args, change, Subject::Value(terms));
+
+    let patience = Patience::for_values(command.args.call.timeout);
+    command.run(patience, async |link| command.write_one(link, on_empty).await).await
 }
 
 fn mode(change: &ChangeArgs) -> Mode {
@@ -82,27 +112,39 @@ fn mode(change: &ChangeArgs) -> Mode {
     }
 }
 
-struct Command {
+/// The reaction to an empty payload, which is usually a mistake in a script.
+#[derive(Clone, Copy)]
+enum OnEmpty {
+    Accept,
+    Warn,
+    Refuse,
+}
+
+struct Command<W> {
     args: MessageArgs,
-    refuses_empty: bool,
-    writer: Writer,
+    writer: W,
     printer: Printer,
 }
 
-impl Command {
-    fn new(args: MessageArgs, channel: Channel) -> Self {
+impl<W: Outgoing> Command<W> {
+    fn new(args: MessageArgs, writer: W, subject: Subject) -> Self {
         let output = Output::start(args.call.client.output.format, None, Shutdown::new());
-        let writer = Writer::new(channel.clone(), args.id.clone());
-        let wait = Wait::new(args.call.client.target.to_target(), channel.awaited());
-        Self { args, refuses_empty: false, writer, printer: Printer::new(channel, wait, output) }
+        let wait = Wait::new(args.call.client.target.to_target(), writer.awaited());
+        Self { args, writer, printer: Printer::new(subject, wait, output) }
     }
 
-    async fn run(self) -> anyhow::Result<ExitCode> {
+    async fn run(
+        &self,
+        patience: Patience,
+        write: impl AsyncFnOnce(&mut Link) -> anyhow::Result<()>,
+    ) -> anyhow::Result<ExitCode> {
         let code = self.args.unknown_exit_code;
         let mut signals = catch(if code.is_some() { &STOP_SIGNALS } else { &[] })?;
-        let patience = self.printer.channel.patience(self.args.call.timeout);
-        let limit = self.printer.channel.limit(self.args.call.timeout);
+        let limit = self.writer.limit(self.args.call.timeout);
         let output = &self.printer.output;
+        let work = async {
+            write(&mut open_link(&self.args.call.client.target, patience, output).await?).await
+        };
 
         let mut ended = tokio::select! {
             biased;
@@ -114,7 +156,7 @@ impl Command {
                 let reason = "the command was stopped; a message without an answer may still arrive".into();
                 Err(UnknownOutcome { reason, code: code.unwrap_or(1) }.into())
             }
-            ended = self.printer.wait.within(limit, Box::pin(self.write(patience))) => ended,
+            ended = self.printer.wait.within(limit, Box::pin(work)) => ended,
             () = output.stop().requested() => Err(anyhow!(UNWRITTEN)),
         };
 
@@ -146,34 +188,29 @@ impl Command {
         Err(error)
     }
 
-    async fn write(&self, patience: Patience) -> anyhow::Result<()> {
-        let Printer { output, channel, .. } = &self.printer;
-        let link = &mut open_link(&self.args.call.client.target, patience, output).await?;
+    async fn write_one(&self, link: &mut Link, on_empty: OnEmpty) -> anyhow::Result<()> {
+        let payload = match (self.args.text.clone(), self.args.file.clone()) {
+            (None, Some(path)) => read_file(path, self.writer.bytes_max()).await?,
+            (text, _) => text.unwrap_or_default().into(),
+        };
 
-        match (self.args.text.clone(), self.args.file.clone()) {
-            (Some(text), _) => self.write_one(link, text.into()).await,
-            (None, Some(path)) => {
-                self.write_one(link, read_file(path, channel.bytes_max()).await?).await
+        match on_empty {
+            OnEmpty::Refuse if payload.is_empty() => anyhow::bail!(Usage(EMPTY_VALUE.into())),
+            OnEmpty::Warn if payload.is_empty() => {
+                self.printer.output.stderr_line("warning: the message is empty").await;
             }
-            (None, None) => self.write_lines(link).await,
-        }
-    }
-
-    async fn write_one(&self, link: &mut Link, payload: Bytes) -> anyhow::Result<()> {
-        if let Channel::Topic { retention: Retention::None | Retention::Retain, .. } =
-            self.printer.channel
-            && payload.is_empty()
-        {
-            anyhow::ensure!(!self.refuses_empty, Usage(EMPTY_VALUE.into()));
-            self.printer.output.stderr_line("warning: the message is empty").await;
+            OnEmpty::Accept | OnEmpty::Warn | OnEmpty::Refuse => {}
         }
 
         self.writer.send_one(link, &self.printer, payload).await?;
         Ok(())
     }
+}
 
+impl Command<Writer> {
     async fn write_lines(&self, link: &mut Link) -> anyhow::Result<()> {
-        let Printer { output, channel, .. } = &self.printer;
+        let output = &self.printer.output;
+        let channel = self.writer.channel();
         let Limits { history_messages_max, history_bytes_max, .. } = Limits::default();
         let lines_max =
             if matches!(channel, Channel::Order) { history_messages_max } else { PUBLISHED_LINES };

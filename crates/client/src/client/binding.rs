@@ -6,11 +6,10 @@ pub use super::{
     stream::feed::Feed,
 };
 
-use super::{guards::Guards, jobs};
+use super::{guards::Guards, jobs, write::Effect};
 use crate::{
     AcquireBuilder, Client, Error, LockBuilder, PublishBuilder, SubscribeBuilder, api::v1,
     connector::Connector, fault::CallError, link::Target, values::Found, waits::Awaited,
-    writer::Retention,
 };
 use bytes::Bytes;
 
@@ -48,7 +47,7 @@ impl Client {
 
     /// Like [`Client::set`], but the value may be empty.
     pub fn retain(&self, topic: &str, payload: Bytes) -> PublishBuilder {
-        PublishBuilder::new(self.clone(), topic, payload, Retention::Retain).may_be_empty()
+        PublishBuilder::new(self.clone(), topic, payload, Effect::Set).may_be_empty()
     }
 
     /// Like [`Client::subscribe`], for all topics.

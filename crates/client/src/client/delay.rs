@@ -8,7 +8,7 @@ use crate::{
     enclosing::is_enclosing_lock,
     locking::Waiter,
     waits::Wait,
-    writer::Listener,
+    writing::Listener,
 };
 use std::convert::Infallible;
 

@@ -5,8 +5,10 @@ use crate::{
     api::{series_name, topic},
     fault::CallResult,
     link::Patience,
+    values::{Change, Mode, Terms},
     waits::Wait,
-    writer::{Channel, Mode, Receipt, Retention, Writer},
+    writer::{Channel, Writer},
+    writing::{Outgoing, Receipt},
 };
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -55,10 +57,18 @@ pub struct Sent {
 pub struct PublishBuilder {
     message: SendBuilder,
     topic: String,
-    retention: Retention,
+    effect: Effect,
     mode: Mode,
     audience: Option<u64>,
     may_be_empty: bool,
+}
+
+/// The effect of a call on the value of its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    None,
+    Set,
+    Remove,
 }
 
 /// The options of [`Client::publish_all`].
@@ -83,14 +93,14 @@ pub struct SendBuilder {
 }
 
 impl PublishBuilder {
-    pub(super) fn new(client: Client, topic: &str, payload: Bytes, retention: Retention) -> Self {
+    pub(super) fn new(client: Client, topic: &str, payload: Bytes, effect: Effect) -> Self {
         Self {
             message: SendBuilder::new(client, payload),
             topic: topic.into(),
-            retention,
+            effect,
             mode: Mode::Confirmed,
             audience: None,
-            may_be_empty: retention != Retention::Retain,
+            may_be_empty: effect != Effect::Set,
         }
     }
 
@@ -131,10 +141,10 @@ impl PublishBuilder {
     fn checked_mode(&self) -> Result<Mode, Error> {
         let is_local = self.message.client.is_local;
 
-        let problem = match (self.mode, self.retention) {
+        let problem = match (self.mode, self.effect) {
             (Mode::Confirmed, _) if is_local => return Ok(Mode::Local),
-            (Mode::Conditional(_), Retention::None) => "a condition needs a value; use `set`",
-            (Mode::Conditional(None), Retention::Remove) => {
+            (Mode::Conditional(_), Effect::None) => "a condition needs a value; use `set`",
+            (Mode::Conditional(None), Effect::Remove) => {
                 "a removal needs a value; use `if_version`"
             }
             (Mode::Conditional(_), _) if is_local => {
@@ -147,14 +157,20 @@ impl PublishBuilder {
 
     async fn publish(self) -> Result<Published, Error> {
         let mode = self.checked_mode()?;
-        let Self { message, retention, audience, may_be_empty, .. } = self;
+        let Self { message, effect, audience, may_be_empty, .. } = self;
         let topic = topic(&self.topic).map_err(Error::invalid)?;
         if message.payload.is_empty() && !may_be_empty {
             return Err(Error::invalid("a value cannot be empty; remove it instead"));
         }
 
-        let Receipt { number, is_repetition, keeps_value, reach, version, .. } =
-            message.write(Channel::Topic { topic, retention, mode, audience }).await?;
+        let receipt = if effect == Effect::None {
+            message.send(Channel::Topic { topic, audience }).await?
+        } else {
+            let is_removal = effect == Effect::Remove;
+            message.change(Terms { topic, is_removal, mode, audience }).await?
+        };
+
+        let Receipt { number, is_repetition, keeps_value, reach, version, .. } = receipt;
         let reached = reach.map(|reach| reach.heard);
         Ok(Published { sequence: number, repeated: is_repetition, keeps_value, reached, version })
     }
@@ -184,21 +200,16 @@ impl PublishAllBuilder {
     async fn publish(self) -> Result<(), Error> {
         let Self { client, payloads, id, .. } = self;
         let topic = topic(&self.topic).map_err(Error::invalid)?;
-        let channel = Channel::Topic {
-            topic,
-            retention: Retention::None,
-            mode: Mode::Confirmed,
-            audience: None,
-        };
+        let writer = Writer::new(Channel::Topic { topic, audience: None }, checked_id(id)?);
         let largest = payloads.iter().map(Bytes::len).max().unwrap_or_default();
 
-        let call = Call::new(&client, channel, id.as_deref(), largest)?;
+        let call = Call::new(&client, writer, largest)?;
         // A limit of zero would be over before the first batch has its answer.
         let is_try = client.timeout == Some(Duration::ZERO);
         let patience = if is_try { Patience::Once } else { Patience::within(client.timeout) };
 
         let link = client.link_over(client.calls.clone(), patience);
-        let sending = async { call.writer.send_all(&mut link.await?, &call.wait, payloads).await };
+        let sending = async { call.write.send_all(&mut link.await?, &call.wait, payloads).await };
         call.run(Box::pin(sending)).await
     }
 }
@@ -223,12 +234,22 @@ impl SendBuilder {
         self
     }
 
-    async fn write(self, channel: Channel) -> Result<Receipt, Error> {
+    async fn send(self, channel: Channel) -> Result<Receipt, Error> {
         let Self { client, payload, id } = self;
-        let link = if channel.changes_value() { client.for_values().link() } else { client.link() };
-        let call = Call::new(&client, channel, id.as_deref(), payload.len())?;
+        let link = client.link();
+        let call = Call::new(&client, Writer::new(channel, checked_id(id)?), payload.len())?;
 
-        let sending = async { call.writer.send_one(&mut link.await?, &call.wait, payload).await };
+        let sending = async { call.write.send_one(&mut link.await?, &call.wait, payload).await };
+        call.run(Box::pin(sending)).await
+    }
+
+    async fn change(self, terms: Terms) -> Result<Receipt, Error> {
+        let Self { client, payload, id } = self;
+        let link = client.for_values().link();
+        let change = Change::under(client.guards.under_lock(), terms, checked_id(id)?);
+        let call = Call::new(&client, change, payload.len())?;
+
+        let sending = async { call.write.send_one(&mut link.await?, &call.wait, payload).await };
         call.run(Box::pin(sending)).await
     }
 }
@@ -239,50 +260,45 @@ impl IntoFuture for SendBuilder {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async {
-            let receipt = self.write(Channel::Order).await?;
+            let receipt = self.send(Channel::Order).await?;
             Ok(Sent { position: receipt.number, repeated: receipt.is_repetition })
         })
     }
 }
 
 /// A call that writes.
-struct Call {
-    writer: Writer,
+struct Call<W> {
+    write: W,
     wait: Wait,
     limit: Option<Duration>,
 }
 
-impl Call {
-    /// Checks the id, and the size of the largest message.
-    fn new(
-        client: &Client,
-        channel: Channel,
-        id: Option<&str>,
-        bytes: usize,
-    ) -> Result<Self, Error> {
-        let id = id.map(series_name).transpose().map_err(Error::invalid)?;
-        if bytes > channel.bytes_max() {
-            let mib = channel.bytes_max() >> 20;
+impl<W: Outgoing> Call<W> {
+    /// Checks the size of the largest message.
+    fn new(client: &Client, write: W, bytes: usize) -> Result<Self, Error> {
+        if bytes > write.bytes_max() {
+            let mib = write.bytes_max() >> 20;
             return Err(Error::invalid(format!(
                 "the message is too large ({bytes} bytes); this kind can have up to {mib} MiB"
             )));
         }
 
-        Ok(Self {
-            limit: channel.limit(client.limit()),
-            wait: Wait::new(client.calls.clone(), channel.awaited()),
-            writer: Writer::under(client.guards.under_lock(), channel, id),
-        })
+        let wait = Wait::new(client.calls.clone(), write.awaited());
+        Ok(Self { limit: write.limit(client.limit()), wait, write })
     }
 
     async fn run<T>(&self, sending: BoxFuture<'_, CallResult<T>>) -> Result<T, Error> {
         let sent = self.wait.within(self.limit, sending).await;
 
-        match sent.map_err(|error| self.writer.explain(error)) {
-            Err(error) if self.writer.may_have_sent() || self.writer.has_answers() => {
+        match sent.map_err(|error| self.write.explain(error)) {
+            Err(error) if self.write.may_have_sent() || self.write.has_answers() => {
                 Err(Error::of(error).uncertain())
             }
             sent => sent.map_err(Error::of),
         }
     }
+}
+
+fn checked_id(id: Option<String>) -> Result<Option<String>, Error> {
+    id.map(|id| series_name(&id)).transpose().map_err(Error::invalid)
 }

@@ -25,16 +25,26 @@ pub(crate) struct LastAnswer(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     write: Option<Instant>,
+    has_status: bool,
     /// It ends when no caller waits for it, so that nobody gets an old answer.
     question: Option<WeakShared<Question>>,
 }
 
 impl LastAnswer {
-    pub(crate) fn note(&self) {
+    pub(crate) fn note_write(&self) {
         self.state().write = Some(Instant::now());
     }
 
-    /// Whether a new question would tell no more about the agent than that answer.
+    pub(crate) fn note_status(&self) {
+        self.state().has_status = true;
+    }
+
+    /// Whether the agent has ever answered a question for its status.
+    pub(crate) fn has_status(&self) -> bool {
+        self.state().has_status
+    }
+
+    /// Whether a new question would tell no more about the agent than its answer to the last write.
     pub(crate) fn is_recent(&self) -> bool {
         self.state().write.is_some_and(|time| time.elapsed() < RECENT)
     }

@@ -2,7 +2,7 @@
 //!
 //! A pipe keeps each line until it has its answer, so it can send the line again if the agent restarts.
 
-use super::{Channel, Listener, Receipt, Writer, wait};
+use super::{Channel, Writer};
 use crate::{
     api::{Failure, v1},
     calls::status,
@@ -10,13 +10,14 @@ use crate::{
     explanation::Explanation,
     fault::{CallError, CallResult, Fault, WorkError},
     link::{Link, Patience, Policy, Retry},
+    writing::{Listener, Receipt, wait},
 };
 use bytes::Bytes;
 use futures_util::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
-use std::{convert::Infallible, future::pending, sync::atomic::Ordering};
+use std::{convert::Infallible, future::pending};
 use tokio::{sync::mpsc, time::sleep_until};
 use tonic::Status;
 
@@ -59,7 +60,7 @@ impl Writer {
         noun: &str,
         reading: impl Future<Output = Result<(), E>>,
     ) -> Result<(), E> {
-        self.series().may_have_expired = true;
+        self.attempts.series().may_have_expired = true;
 
         // A refusal should not wait for the first line.
         link.repeat(Policy::Prompt, async |link| self.prepare(link).await).await?;
@@ -83,7 +84,7 @@ impl Writer {
         };
 
         let name_lines = |error: CallError| {
-            Err(error.after(self.backlog.describe(noun, self.series().in_doubt())).into())
+            Err(error.after(self.backlog.describe(noun, self.attempts.series().in_doubt())).into())
         };
         tokio::select! {
             biased;
@@ -129,7 +130,11 @@ impl Writer {
         }
 
         let is_refused = !Failure::of(&status).is_uncertain();
-        let failed = self.check(link, Err(status), under_way);
+        let failed = if self.attempts.series().on_failure(&status, under_way) {
+            Err(link.postpone(&status))
+        } else {
+            link.check_write(Err(status))
+        };
         if is_refused || failed.as_ref().is_err_and(|error| error.retry() != Retry::Never) {
             self.backlog.take_back();
         }
@@ -145,11 +150,11 @@ impl Writer {
     ) -> Result<Option<Answers>, Status> {
         let mut calls = agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
-        let mut id = Some(self.series().id());
+        let mut id = Some(self.attempts.series().id());
 
         let opened = match &self.channel {
             Channel::Topic { audience: Some(0 | 2..), .. } => return Ok(None),
-            Channel::Topic { topic, audience, .. } => {
+            Channel::Topic { topic, audience } => {
                 let topic = topic.to_string();
                 let waits_for_nobody = audience.is_some();
                 let batch = move |payloads| v1::PublishBatch {
@@ -184,7 +189,7 @@ impl Writer {
 
             while !self.backlog.is_empty() {
                 self.attempt(link, listener, self.backlog.first().await).await?;
-                self.has_open_call.store(false, Ordering::Relaxed);
+                self.attempts.close();
                 self.backlog.finish(1);
             }
         }
@@ -197,7 +202,7 @@ impl Writer {
         listener: &impl Listener,
         mut answers: Answers,
     ) -> CallResult<Status> {
-        let mut needs_status = self.series().needs_status();
+        let mut needs_status = self.attempts.series().needs_status();
         loop {
             let watching = async {
                 self.backlog.sent().await;
@@ -214,7 +219,7 @@ impl Writer {
             };
             link.note_item();
 
-            self.finish(&mut receipts, listener).await;
+            self.attempts.finish(&mut receipts, listener).await;
             self.backlog.finish(receipts.len());
 
             if let Some(last) = receipts.last().filter(|_| needs_status) {
@@ -228,7 +233,7 @@ impl Writer {
     async fn note_group(&self, agent: &Agent, position: u64) {
         // The stream reports a failure of the agent.
         if let Ok(status) = status(agent).await {
-            self.series().prepare(&v1::StatusResponse { position, ..status });
+            self.attempts.series().prepare(&v1::StatusResponse { position, ..status });
         }
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::archive::fetching::next_part;
+use crate::{archive::fetching::next_part, peer};
 use roundelay_client::api::v1::delivery::Kind;
 use tempfile::TempDir;
 
@@ -236,7 +236,7 @@ fn fetch_begins_with_the_newest_and_ends_at_the_limit() {
     let dir = TempDir::new().unwrap();
     let mut store = open(&dir, Retention { bytes: Some(20_000), age: None });
     write(&mut store, 100..104, 0);
-    let offers = vec![(0, v1::LogSegment { first: 1, end: 102, bytes: 101_000, time_ms: 0 })];
+    let offers = vec![(0, peer::LogSegment { first: 1, end: 102, bytes: 101_000, time_ms: 0 })];
 
     while let Some((_, part)) = next_part(&mut store, &offers, 0) {
         store.insert((part.first..part.end).map(message).collect(), 0).unwrap();

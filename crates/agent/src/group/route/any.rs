@@ -1,7 +1,10 @@
 //! Asks several members, so that the holder of a hold depends on none of them.
 
-use super::{GROUP_TIMEOUT, Policy, Route};
-use crate::group::observer::no_member;
+use super::{Dialed, GROUP_TIMEOUT, Policy, Route};
+use crate::{
+    group::observer::{UpstreamMember, no_member},
+    peer,
+};
 use futures_util::{Stream, StreamExt as _, stream::FuturesUnordered};
 use roundelay_agent_core::timing::RETRY_STEP;
 use roundelay_client::{api::Failure, boot, connection::Client};
@@ -12,7 +15,7 @@ use tonic::Status;
 /// The member of one attempt.
 pub(crate) enum Callee {
     Own,
-    Other(Client),
+    Other { calls: Client, peer: Box<peer::Client> },
 }
 
 /// An answer, with the send time of its request on the boot clock. A deadline counts from that time (L4).
@@ -93,9 +96,14 @@ impl Route {
 
         match (turn as usize % (others.len() + 1)).checked_sub(1) {
             Some(index) => {
-                Some(Callee::Other(self.dial(others.swap_remove(index)).await.ok()?.calls))
+                let Dialed { calls, peer, .. } =
+                    *self.dial(others.swap_remove(index)).await.ok()?;
+                Some(Callee::Other { calls, peer: peer.into() })
             }
-            None if self.node.observes() => Some(Callee::Other(self.upstream.current()?.calls)),
+            None if self.node.observes() => {
+                let UpstreamMember { calls, peer, .. } = self.upstream.current()?;
+                Some(Callee::Other { calls, peer: peer.into() })
+            }
             None => Some(Callee::Own),
         }
     }

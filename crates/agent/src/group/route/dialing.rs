@@ -2,7 +2,10 @@
 //! group would grant the same locks and deny the holds. So each connection begins with a check of the group.
 
 use super::{Route, Timed};
-use crate::group::observer::{ANSWER_TIMEOUT, UpstreamMember};
+use crate::{
+    group::observer::{ANSWER_TIMEOUT, UpstreamMember},
+    peer,
+};
 use roundelay_client::{
     api::v1,
     boot,
@@ -14,6 +17,7 @@ use tonic::Status;
 /// A new connection to a member of the own group.
 pub(crate) struct Dialed {
     pub(crate) calls: Client,
+    pub(crate) peer: peer::Client,
     pub(crate) status: Timed<v1::StatusResponse>,
 }
 
@@ -22,12 +26,14 @@ impl Route {
     pub(crate) async fn dial(&self, address: String) -> anyhow::Result<Box<Dialed>> {
         let address = self.relays.get(&address).cloned().unwrap_or(address);
         let target = MemberTarget::new(&self.node, address);
-        let mut calls = Box::pin(Agent::reach_member(&target)).await?.calls;
+        let agent = Box::pin(Agent::reach_member(&target)).await?;
+        let peer = peer::client(&agent);
+        let mut calls = agent.calls;
 
         let asked = boot::now();
         let answer = calls.status(v1::StatusRequest { local: true }).await?.into_inner();
         Box::pin(self.check_group(&answer, &target)).await?;
-        Ok(Box::new(Dialed { calls, status: Timed { asked, answer } }))
+        Ok(Box::new(Dialed { calls, peer, status: Timed { asked, answer } }))
     }
 
     /// Connects an observer to a member for one lock: to its usual one, or to the others in turn while that drains.

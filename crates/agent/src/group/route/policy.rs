@@ -1,7 +1,14 @@
 //! Decides whether a call that has failed at one member goes to another one.
 
 use roundelay_client::api::Failure;
+use std::time::Duration;
+use tokio::time::Instant;
 use tonic::Code;
+
+/// The time limit of a read. It is enough to replace a silent member, and shorter than the limit of commands.
+const READ_TIMEOUT: Duration = Duration::from_millis(4500);
+/// The time limit of a change, which may wait for all members. Their own limit is shorter.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// The kinds of calls to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +26,11 @@ pub(crate) enum Policy {
 }
 
 impl Policy {
+    /// Returns the end of a call that begins now.
+    pub(crate) fn deadline(self) -> Instant {
+        Instant::now() + if self == Self::Read { READ_TIMEOUT } else { CHANGE_TIMEOUT }
+    }
+
     /// Whether another member should get the call after this failure.
     pub(crate) fn repeats(self, failure: Failure) -> bool {
         match self {

@@ -7,10 +7,11 @@ use super::{
     entry::Now,
     summary::{Instance, Summary},
 };
+use crate::peer;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::Message as _;
 use roundelay::{InstanceId, Name};
-use roundelay_client::api::v1::{self, CatchUp};
+use roundelay_client::api::v1::CatchUp;
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
@@ -41,10 +42,10 @@ type Peers = BTreeMap<Name, InstanceId>;
 
 impl RumorLog {
     /// Returns the encoded summary for another agent.
-    pub(crate) async fn summary(&self) -> v1::SummaryResponse {
+    pub(crate) async fn summary(&self) -> peer::SummaryResponse {
         let stored = self.open().await;
         let summary = stored.borrow().summary(self.node.name().as_str(), Now::read());
-        v1::SummaryResponse { summary: summary.encode_to_vec().into() }
+        peer::SummaryResponse { summary: summary.encode_to_vec().into() }
     }
 
     pub(super) async fn survey(&self) -> Infallible {
@@ -233,8 +234,8 @@ impl RumorLog {
     async fn fetch(&self, name: &Name, instance: InstanceId) -> anyhow::Result<Summary> {
         let upstream = self.group.route.upstream().current().filter(|it| it.name == *name);
         let calls = match upstream {
-            Some(member) => Some(member.messages),
-            None => self.group.dial(name).await?.map(|dialed| dialed.calls),
+            Some(member) => Some(peer::client(&member.messages)),
+            None => self.group.dial(name).await?.map(|dialed| dialed.peer),
         };
 
         // Agents without a key cannot call each other across machines. Gossip has still brought all that this one knows.
@@ -244,7 +245,7 @@ impl RumorLog {
             let first_rerun = self.has_run_before.then_some(instance);
             return Ok(Summary { covered: vec![instance], first_rerun, ..Summary::default() });
         };
-        let answer = calls.summary(v1::SummaryRequest {}).await?.into_inner();
+        let answer = calls.summary(peer::SummaryRequest {}).await?.into_inner();
         Ok(Summary::decode(answer.summary)?)
     }
 }

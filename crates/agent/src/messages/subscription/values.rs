@@ -8,7 +8,7 @@
 use super::{STEP_MAX, Subscription, is_wanted};
 use crate::messages::{
     rumor_log::{Entry, Stored, with_version},
-    values::to_rumor,
+    to_rumor,
 };
 use bytes::Bytes;
 use roundelay::{Topic, core::id::hash64, values::Version};

@@ -142,7 +142,8 @@ fn lock_exempts_a_change_only_from_the_hand_over() {
 
 #[test]
 fn each_call_has_a_column() {
-    let lines = include_str!("../../../../client/proto/client.proto").lines();
+    let for_clients = include_str!("../../../../client/proto/client.proto").lines();
+    let lines = for_clients.chain(include_str!("../../../proto/peer.proto").lines());
     let declared = lines.filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
 
     let listed = COLUMNS.iter().flat_map(|calls| calls.split(' '));

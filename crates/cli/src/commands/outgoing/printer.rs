@@ -2,15 +2,23 @@
 
 use crate::report::{Answer, Reach, ValueEffect};
 use roundelay_client::{
+    values::{Mode, Terms},
     waits::Wait,
-    writer::{Channel, Listener, Mode, Receipt, Retention},
+    writing::{Listener, Receipt},
 };
 use roundelay_program::output::{Lines, Output};
 use std::{cell::Cell, convert::Infallible};
 
+/// The thing that a command writes.
+pub(super) enum Subject {
+    Ordered,
+    Published,
+    Value(Terms),
+}
+
 pub(super) struct Printer {
     pub(super) output: Output,
-    pub(super) channel: Channel,
+    subject: Subject,
     pub(super) wait: Wait,
     /// Whether any message has got its answer.
     pub(super) has_answers: Cell<bool>,
@@ -18,22 +26,20 @@ pub(super) struct Printer {
 }
 
 impl Printer {
-    pub(super) fn new(channel: Channel, wait: Wait, output: Output) -> Self {
-        Self { output, channel, wait, has_answers: false.into(), has_repetitions: false.into() }
+    pub(super) fn new(subject: Subject, wait: Wait, output: Output) -> Self {
+        Self { output, subject, wait, has_answers: false.into(), has_repetitions: false.into() }
     }
 
     fn answer(&self, receipt: &Receipt) -> Answer {
         let repeated = receipt.is_repetition;
-        let Channel::Topic { retention, .. } = self.channel else {
-            return Answer::Sent { position: receipt.number, repeated };
-        };
 
-        let value = match retention {
-            Retention::None => receipt.keeps_value.then_some(ValueEffect::Unchanged),
-            _ if repeated => Some(ValueEffect::Unchanged),
-            Retention::Retain => Some(ValueEffect::Set),
+        let value = match self.subject {
+            Subject::Ordered => return Answer::Sent { position: receipt.number, repeated },
+            Subject::Published => receipt.keeps_value.then_some(ValueEffect::Unchanged),
+            Subject::Value(_) if repeated => Some(ValueEffect::Unchanged),
             // A removal also reaches a value that this agent has not received yet.
-            Retention::Remove => Some(ValueEffect::Removed),
+            Subject::Value(Terms { is_removal: true, .. }) => Some(ValueEffect::Removed),
+            Subject::Value(_) => Some(ValueEffect::Set),
         };
         let reach = receipt.reach.clone().map(Reach::from);
         let version = receipt.version.map(|version| version.to_string());
@@ -49,7 +55,7 @@ impl Listener for Printer {
             self.output.stderr_line(note).await;
         }
 
-        if let Channel::Topic { topic, mode, .. } = &self.channel
+        if let Subject::Value(Terms { topic, mode, .. }) = &self.subject
             && receipts.iter().any(|it| it.had_no_value)
         {
             let place = if *mode == Mode::Local { " on this agent" } else { "" };

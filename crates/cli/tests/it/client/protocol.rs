@@ -29,7 +29,8 @@ async fn agent_serves_a_call_without_a_number() {
     assert_eq!(answer.get_ref().position, 1);
     assert_names_agent(answer.metadata());
 
-    assert_names_agent(calls::probe(group.ports[0], "Unknown").await.unwrap().metadata());
+    let unknown = calls::probe(group.ports[0], v1::agent_server::SERVICE_NAME, "Unknown").await;
+    assert_names_agent(unknown.unwrap().metadata());
 }
 
 #[tokio::test]

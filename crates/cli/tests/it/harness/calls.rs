@@ -43,9 +43,9 @@ pub(crate) fn relayed(request: v1::LockRequest) -> tonic::Request<v1::LockReques
     request
 }
 
-/// Makes the call with this name without any message, and returns the error in the head of its answer.
-pub(crate) async fn probe(port: u16, name: &str) -> Option<Status> {
-    let uri = format!("http://agent/{}/{name}", v1::agent_server::SERVICE_NAME);
+/// Makes the call with this service and name without any message, and returns the error in the head of its answer.
+pub(crate) async fn probe(port: u16, service: &str, name: &str) -> Option<Status> {
+    let uri = format!("http://agent/{service}/{name}");
     let request = Request::post(uri).header("content-type", "application/grpc").body(Body::empty());
 
     let answer = open(port).await.0.send_request(request.unwrap()).await.unwrap();

@@ -1,6 +1,7 @@
 //! `SECURITY.md` lists exactly the calls that a served local user can make without the key.
 
 use crate::harness::{Group, calls::probe};
+use std::collections::BTreeMap;
 use tonic::Code;
 
 const SECURITY: &str = include_str!("../../../../../SECURITY.md");
@@ -17,15 +18,20 @@ fn documented_calls() -> Vec<&'static str> {
     names
 }
 
-/// The names of all calls of the API, sorted.
-fn all_calls() -> Vec<String> {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/proto");
-    let files = protox::compile(["client.proto"], [dir]).unwrap().file;
-    let calls = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
+/// The names of all calls of an agent, with their services.
+fn all_calls() -> BTreeMap<String, String> {
+    let dirs =
+        ["client", "agent"].map(|it| format!("{}/../{it}/proto", env!("CARGO_MANIFEST_DIR")));
+    let files = protox::compile(["client.proto", "peer.proto"], dirs).unwrap().file;
 
-    let mut names: Vec<_> = calls.map(|call| call.name().to_owned()).collect();
-    names.sort_unstable();
-    names
+    let mut calls = BTreeMap::new();
+    for file in &files {
+        for service in &file.service {
+            let path = format!("{}.{}", file.package(), service.name());
+            calls.extend(service.method.iter().map(|call| (call.name().to_owned(), path.clone())));
+        }
+    }
+    calls
 }
 
 /// The calls that an agent with a key and these flags admits at 127.0.0.1. They have no message, and so no effect.
@@ -35,8 +41,8 @@ async fn admitted_calls(flags: &str) -> Vec<String> {
     group.join(0, &format!("--group-key group.key --data-dir $NAME {flags}"));
 
     let mut admitted = Vec::new();
-    for name in all_calls() {
-        let code = probe(group.ports[0], &name).await.map(|status| status.code());
+    for (name, service) in all_calls() {
+        let code = probe(group.ports[0], &service, &name).await.map(|status| status.code());
         assert_ne!(code, Some(Code::Unimplemented), "{name}");
         if code != Some(Code::PermissionDenied) {
             admitted.push(name);

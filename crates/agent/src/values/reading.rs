@@ -1,22 +1,21 @@
-//! Serves the calls that read and change retained values.
+//! Reads pages of values: the current ones from the members, or those of this agent.
 
-use super::{
-    Messages,
-    confirmed::Condition,
-    holder::Holder,
-    rumor_log::{Retention, with_version},
+use super::Values;
+use crate::{
+    group::{
+        observer::UpstreamMember,
+        route::{Policy, RETRY_DELAY},
+    },
+    messages::to_rumor,
 };
-use crate::{group::route::Policy, locks::fencing::Fencing};
 use roundelay::{Topic, core::values::Table, values::Value};
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::{
-    api::{
-        invalid, topic, unavailable,
-        v1::{self, listen_request::Topics},
-    },
-    connection::Client,
+use roundelay_client::api::{
+    Failure, invalid, topic, unavailable,
+    v1::{self, listen_request::Topics},
 };
 use std::sync::Arc;
+use tokio::time::sleep;
 use tonic::Status;
 
 /// A page ends with the value that brings it to this size, in bytes.
@@ -24,48 +23,9 @@ const PAGE_BYTES: usize = 2 << 20;
 /// The most bytes that a value takes in a page, apart from topic and payload.
 const VALUE_BYTES: usize = 128;
 
-impl Messages {
-    /// Sets or removes a value. It calls `on_stored` when it no longer needs the payload of the request.
-    pub(crate) async fn retain(
-        self: &Arc<Self>,
-        request: v1::RetainRequest,
-        fencing: &Arc<Fencing>,
-        on_stored: impl Fn(),
-    ) -> Result<v1::PublishResponse, Status> {
-        let holder = Holder::of(&request, fencing);
-        let condition = request.condition.map(Condition::parse).transpose()?;
-        let message = request.message.ok_or_else(|| invalid("the request has no message"))?;
-        if request.remove && !message.payload.is_empty() {
-            return Err(invalid("a removal cannot have a payload"));
-        }
-        if request.local && condition.is_some() {
-            return Err(invalid(
-                "a local change cannot have a condition, because only the members can check it",
-            ));
-        }
-
-        let retention = if request.remove { Retention::Remove } else { Retention::Retain };
-        if !request.local {
-            let began_ms = request.began_ms;
-            return Box::pin(
-                self.retain_confirmed(message, retention, condition, holder, began_ms, on_stored),
-            )
-            .await;
-        }
-
-        let deadline = match holder {
-            Some(holder) => {
-                // The lock may end during this wait.
-                self.admit(Need::Retain).await?;
-                holder.check().await?
-            }
-            None => None,
-        };
-        self.publish_one(message, retention, deadline, on_stored).await
-    }
-
+impl Values {
     /// Returns one page of the values on some topics.
-    pub(crate) async fn values(
+    pub(crate) async fn read(
         &self,
         request: v1::ValuesRequest,
     ) -> Result<v1::ValuesResponse, Status> {
@@ -74,14 +34,28 @@ impl Messages {
             return self.local_page(&request).await;
         }
 
-        let own = |request| self.current_page(request);
-        let relayed = |mut member: Client, request| async move { member.values(request).await };
-        let read = self.at_members(Policy::SlowRead, request, own, relayed);
-        self.unless_closed(self.within_limit(read)).await?
+        self.messages.unless_closed(self.within_limit(self.ask_members(&request))).await?
+    }
+
+    async fn ask_members(&self, request: &v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
+        let policy = Policy::SlowRead;
+        loop {
+            let own = || self.current_page(request.clone());
+            let relayed = |member: &UpstreamMember| {
+                let mut calls = member.calls.clone();
+                async move { calls.values(request.clone()).await }
+            };
+
+            match self.group.route.attempt(policy, policy.deadline(), own, relayed).await {
+                Some(Err(error)) if policy.repeats(Failure::of(&error)) => sleep(RETRY_DELAY).await,
+                Some(answer) => return answer,
+                None => {}
+            }
+        }
     }
 
     async fn current_page(&self, request: v1::ValuesRequest) -> Result<v1::ValuesResponse, Status> {
-        self.admit(Need::Publish).await?;
+        self.messages.admit(Need::Publish).await?;
 
         let read = self.node.read_current(move |table| page(table, &request));
         self.while_member(read)
@@ -96,7 +70,7 @@ impl Messages {
         self.group.refresh().await;
         let doubt = self.group.doubt(Need::Values);
 
-        let stored = self.rumors.open().await;
+        let stored = self.messages.rumors.open().await;
         let stored = stored.borrow();
         let catch_up = stored.catch_up.into();
         Ok(v1::ValuesResponse { doubt, catch_up, ..page(&stored.values, request) })
@@ -136,16 +110,4 @@ fn fill_page<'a>(
         page.values.push(v1::Value { message: Some(message), bytes: value.bytes() as u64 });
     }
     page
-}
-
-/// A value as subscribers get it.
-pub(super) fn to_rumor(value: &Value) -> v1::Rumor {
-    let rumor = v1::Rumor {
-        origin: value.origin.to_string(),
-        payload: value.payload.clone().unwrap_or_default(),
-        topic: value.topic.to_string(),
-        time_ms: value.time_ms,
-        ..<_>::default()
-    };
-    with_version(rumor, value.version, value.payload.is_none())
 }

@@ -4,16 +4,13 @@
 //! of a client, to end a change with its lock (K12), and to repeat an attempt without an answer (K17).
 
 use super::{
-    Messages,
-    confirmations::Confirmation,
+    Values,
     holder::Holder,
-    publishing::{Publisher, pattern_error, retain_error},
-    repetition::undecidable,
+    pattern_error,
+    request::Request,
     rounds::{to_bytes, to_version},
-    rumor_log::Retention,
-    to_topic,
 };
-use crate::group::route::RETRY_DELAY;
+use crate::{group::route::RETRY_DELAY, messages::repetition::undecidable, peer};
 use bytes::Bytes;
 use roundelay::{
     MessageId,
@@ -22,7 +19,7 @@ use roundelay::{
         values::{Base, Change},
     },
     host::clock::wall_ms,
-    values::{RetainError, VALUE_BYTES_MAX, Value, Version},
+    values::{Value, Version},
 };
 use roundelay_agent_core::readiness::Need;
 use roundelay_client::api::{
@@ -56,6 +53,7 @@ struct Attempts {
     value: Arc<Value>,
     condition: Option<Condition>,
     holder: Option<Holder>,
+    may_be_pattern: bool,
     seen: Seen,
     /// Set while an attempt may have taken effect: its version has at least this counter.
     lost_counter: Option<u64>,
@@ -130,38 +128,28 @@ impl Attempts {
     }
 }
 
-impl Messages {
-    /// Sets or removes a value, and waits for its audience.
-    pub(super) async fn retain_confirmed(
-        self: &Arc<Self>,
-        request: v1::PublishRequest,
-        retention: Retention,
+impl Values {
+    pub(super) async fn change_confirmed(
+        &self,
+        request: Request,
         condition: Option<Condition>,
         holder: Option<Holder>,
         began_ms: u64,
         on_stored: impl FnOnce(),
     ) -> Result<v1::PublishResponse, Status> {
-        let v1::PublishRequest { topic, payload, audience, id, .. } = request;
-        let topic = to_topic(&topic)?;
         let now_ms = wall_ms();
-        if payload.len() > VALUE_BYTES_MAX {
-            return Err(retain_error(RetainError::TooLarge));
-        }
         if began_ms > now_ms + CLIENT_LEAD_MAX_MS {
             return Err(invalid(
                 "the clock of the client is more than a day ahead of the agent's; correct it",
             ));
         }
-        self.admit(Need::RetainConfirmed).await?;
+        self.messages.admit(Need::RetainConfirmed).await?;
 
-        let lost_counter = id.as_ref().and_then(|id| id.repetition).map(|_| began_ms);
-        let mut publisher = Publisher::open(self, id, retention, Confirmation::None).await?;
-        let id = publisher.next_id(&topic)?;
-        let earlier = publisher.earlier(id, &payload)?;
-        publisher.check_expiry(id.filter(|_| earlier.is_none()))?;
+        let earlier = self.earlier(&request).await?;
+        let lost_counter = request.is_in_doubt().then_some(began_ms);
+        let may_be_pattern = request.may_be_pattern();
+        let Request { topic, content, audience, id, .. } = request;
 
-        // Without the copy, the value would keep the whole buffer of its call.
-        let content = (retention == Retention::Retain).then(|| Bytes::copy_from_slice(&payload));
         let last = self.node.last_change(&topic).await;
         let seen = last.map_or_else(Seen::default, |last| Seen {
             version: Some(last.version),
@@ -182,7 +170,8 @@ impl Messages {
             Confirmed { version, had_value: true, is_repetition: true }
         } else {
             let value = Arc::clone(&value);
-            self.confirm(Attempts { value, condition, holder, seen, lost_counter }).await?
+            self.confirm(Attempts { value, condition, holder, may_be_pattern, seen, lost_counter })
+                .await?
         };
 
         // Only an own message can be tracked, so an audience needs a second copy, which readers skip.
@@ -192,11 +181,11 @@ impl Messages {
         };
 
         let is_removal = value.payload.is_none();
-        drop((payload, value));
+        drop(value);
         on_stored();
 
         let reach = match audience {
-            Some(audience) => Some(self.wait_delivered(sequence, audience).await?),
+            Some(audience) => Some(self.messages.wait_delivered(sequence, audience).await?),
             None => None,
         };
 
@@ -222,7 +211,7 @@ impl Messages {
 
     async fn attempt_until_decided(&self, attempts: &mut Attempts) -> Result<Confirmed, Status> {
         let value = Arc::clone(&attempts.value);
-        self.check_change(&value, attempts.holder.as_ref()).await?;
+        self.check_change(attempts).await?;
 
         loop {
             // K12: the base is older than this check, and the next holder begins after it. So this attempt cannot replace
@@ -235,15 +224,23 @@ impl Messages {
             let lost_before = attempts.lost_counter;
             attempts.lost_counter.get_or_insert(value.version.counter());
             let answer = match self.submit_change(&change, attempts.seen.version).await {
-                Err(error) if Failure::of(&error).is_uncertain() => {
-                    self.unless_closed(sleep(RETRY_DELAY)).await?;
+                Some(Err(error)) if Failure::of(&error).is_uncertain() => {
+                    self.messages.unless_closed(sleep(RETRY_DELAY)).await?;
                     continue;
                 }
                 answer => answer,
             };
             attempts.lost_counter = lost_before;
 
-            let v1::ChangeValueResponse { is_done, version, had_value, is_repetition } = answer?;
+            let peer::ChangeValueResponse { is_done, version, had_value, is_repetition } =
+                match answer {
+                    Some(Err(error)) if Failure::of(&error) == Failure::RefusedForNow => {
+                        self.messages.unless_closed(sleep(RETRY_DELAY)).await?;
+                        continue;
+                    }
+                    Some(answer) => answer?,
+                    None => continue,
+                };
             match to_version(&version)? {
                 Some(version) if is_done => {
                     // An attempt of this call is no repetition for the client.
@@ -257,8 +254,8 @@ impl Messages {
     }
 
     /// Reads the topic first where a submitted change would have an unknown outcome, or might be a mistake.
-    async fn check_change(&self, value: &Value, holder: Option<&Holder>) -> Result<(), Status> {
-        let may_be_pattern = value.payload.is_none() && value.topic.as_str().contains('*');
+    async fn check_change(&self, attempts: &Attempts) -> Result<(), Status> {
+        let Attempts { ref value, ref holder, may_be_pattern, .. } = *attempts;
         if self.group.has(Need::Majority) && !may_be_pattern {
             return Ok(());
         }
@@ -270,7 +267,7 @@ impl Messages {
 
         let topic = value.topic.to_string();
         let read = v1::ValuesRequest { topic, sizes_only: true, ..<_>::default() };
-        let has_value = !self.values(read).await?.values.is_empty();
+        let has_value = !self.read(read).await?.values.is_empty();
         if may_be_pattern && !has_value { Err(pattern_error(&value.topic)) } else { Ok(()) }
     }
 
@@ -284,10 +281,11 @@ impl Messages {
         let mut value = value.clone();
         value.version = version;
 
-        let announced = self.publisher(value.topic.clone(), id).announce(Arc::new(value)).await;
+        let announced =
+            self.messages.publisher(value.topic.clone(), id).announce(Arc::new(value)).await;
         let sequence =
             announced.map_err(|error| unknown(format!("the value has changed, but {error}")))?;
-        self.published.fetch_add(1, Ordering::Relaxed);
+        self.messages.published.fetch_add(1, Ordering::Relaxed);
         Ok(sequence)
     }
 }

@@ -1,7 +1,11 @@
 //! Brings reads and changes of values to a member, which takes them into a round of all members (K14).
 
-use super::{Messages, publishing::retain_error, to_topic};
-use crate::group::route::{Policy, RETRY_DELAY};
+use super::{Values, retain_error};
+use crate::{
+    group::{observer::UpstreamMember, route::Policy},
+    messages::to_topic,
+    peer,
+};
 use bytes::Bytes;
 use roundelay::{
     Name,
@@ -9,10 +13,7 @@ use roundelay::{
     values::{RetainError, VALUE_BYTES_MAX, Value, Version},
 };
 use roundelay_agent_core::readiness::Need;
-use roundelay_client::{
-    api::{Failure, Reply, cursor::version_bytes, invalid, unavailable, unknown, v1},
-    connection::Client,
-};
+use roundelay_client::api::{cursor::version_bytes, invalid, unavailable, unknown};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tonic::Status;
@@ -29,7 +30,7 @@ const NO_MAJORITY: &str = "values need the members, and the agent cannot reach a
 const TOO_SLOW: &str = "values need the members, and one of them is behind, slow or cannot save; \
                         `roundelay doctor` may show which";
 
-impl Messages {
+impl Values {
     /// Fails if the members do not answer in time.
     pub(super) async fn within_limit<T>(
         &self,
@@ -43,27 +44,6 @@ impl Messages {
         }
     }
 
-    /// Makes a call in this agent or at its member, and repeats it for as long as the policy allows.
-    pub(super) async fn at_members<R: Clone, T, Own, Relayed>(
-        &self,
-        policy: Policy,
-        request: R,
-        own: impl Fn(R) -> Own,
-        relayed: impl Fn(Client, R) -> Relayed,
-    ) -> Result<T, Status>
-    where
-        Own: Future<Output = Result<T, Status>>,
-        Relayed: Future<Output = Reply<T>>,
-    {
-        loop {
-            match self.group.route.call(policy, request.clone(), &own, &relayed).await {
-                Ok(answer) => return Ok(answer.into_inner()),
-                Err(error) if policy.repeats(Failure::of(&error)) => sleep(RETRY_DELAY).await,
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
     /// Returns None if the node becomes an observer, because observers take no part in rounds.
     pub(super) async fn while_member<T>(&self, round: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
@@ -74,26 +54,29 @@ impl Messages {
     }
 
     /// Makes one attempt at a change of a topic whose last known version is `seen`. An error says whether the change may
-    /// have taken effect.
+    /// have taken effect. None means that it has not, and that the next attempt can go to another member.
     pub(super) async fn submit_change(
         &self,
         change: &Change,
         seen: Option<Version>,
-    ) -> Result<v1::ChangeValueResponse, Status> {
-        let own = |change| self.change_here(change);
-        let relayed = |mut member: Client, change| async move {
-            member.change_value(to_request(&change, seen)).await
+    ) -> Option<Result<peer::ChangeValueResponse, Status>> {
+        let own = || self.change_here(change.clone());
+        let relayed = |member: &UpstreamMember| {
+            let mut peer = member.peer.clone();
+            async move { peer.change_value(to_request(change, seen)).await }
         };
-        self.at_members(Policy::CheckedWrite, change.clone(), own, relayed).await
+
+        let policy = Policy::CheckedWrite;
+        self.group.route.attempt(policy, policy.deadline(), own, relayed).await
     }
 
     /// Serves the attempt of an observer.
     pub(crate) async fn change_for_observer(
         &self,
-        request: v1::ChangeValueRequest,
-    ) -> Result<v1::ChangeValueResponse, Status> {
+        request: peer::ChangeValueRequest,
+    ) -> Result<peer::ChangeValueResponse, Status> {
         let change = to_change(request)?;
-        self.admit(Need::Publish).await?;
+        self.messages.admit(Need::Publish).await?;
 
         // The observer soon turns to another member. If its change waited here, it could take effect a second time.
         if self.node.view().is_none() || !self.group.has(Need::Majority) {
@@ -103,15 +86,15 @@ impl Messages {
         self.within_limit(submitted).await.map_err(|error| unknown(error.message()))?
     }
 
-    async fn change_here(&self, change: Change) -> Result<v1::ChangeValueResponse, Status> {
+    async fn change_here(&self, change: Change) -> Result<peer::ChangeValueResponse, Status> {
         if self.node.observes() {
             return Err(unavailable("this agent is an observer"));
         }
 
         // A round that cannot end would also hold up all reads.
-        self.check_disks("value")?;
+        self.messages.check_disks("value")?;
 
-        let answer = |is_done, version: Option<Version>, had_value| v1::ChangeValueResponse {
+        let answer = |is_done, version: Option<Version>, had_value| peer::ChangeValueResponse {
             is_done,
             version: to_bytes(version),
             had_value,
@@ -121,7 +104,7 @@ impl Messages {
             Some(Outcome::Done { version, had_value }) => {
                 Ok(answer(true, Some(version), had_value))
             }
-            Some(Outcome::Repeated(version)) => Ok(v1::ChangeValueResponse {
+            Some(Outcome::Repeated(version)) => Ok(peer::ChangeValueResponse {
                 is_repetition: true,
                 ..answer(true, Some(version), true)
             }),
@@ -149,7 +132,7 @@ pub(super) fn to_bytes(version: Option<Version>) -> Bytes {
 
 /// A relayed change always has a base (K17). Suppose that the network delays it, the observer repeats it through another
 /// member, and the first attempt arrives after the members have forgotten the second. It would undo all later changes.
-fn to_request(Change { value, base }: &Change, seen: Option<Version>) -> v1::ChangeValueRequest {
+fn to_request(Change { value, base }: &Change, seen: Option<Version>) -> peer::ChangeValueRequest {
     let (base, allows_later) = match *base {
         Base::Any => (seen, true),
         Base::Since(version) => (Some(version), true),
@@ -157,7 +140,7 @@ fn to_request(Change { value, base }: &Change, seen: Option<Version>) -> v1::Cha
         Base::Version(version) => (Some(version), false),
     };
 
-    v1::ChangeValueRequest {
+    peer::ChangeValueRequest {
         id: value.version.writer(),
         topic: value.topic.to_string(),
         payload: value.payload.clone(),
@@ -169,9 +152,17 @@ fn to_request(Change { value, base }: &Change, seen: Option<Version>) -> v1::Cha
     }
 }
 
-fn to_change(request: v1::ChangeValueRequest) -> Result<Change, Status> {
-    let v1::ChangeValueRequest { id, topic, payload, origin, time_ms, counter, base, allows_later } =
-        request;
+fn to_change(request: peer::ChangeValueRequest) -> Result<Change, Status> {
+    let peer::ChangeValueRequest {
+        id,
+        topic,
+        payload,
+        origin,
+        time_ms,
+        counter,
+        base,
+        allows_later,
+    } = request;
     let origin = Name::new(&origin).map_err(invalid)?;
     if counter >= COUNTER_MAX || payload.as_ref().is_some_and(|it| it.len() > VALUE_BYTES_MAX) {
         return Err(invalid("the version or the value is too large"));
