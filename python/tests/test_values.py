@@ -3,6 +3,7 @@
 import asyncio
 import json
 import pickle
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -162,6 +163,17 @@ def report_conflict(_request: Proto, context: grpc.ServicerContext) -> None:
 def cannot_tell(_request: Proto, context: grpc.ServicerContext) -> None:
     context.set_trailing_metadata([("roundelay-outcome", "unknown")])
     context.abort(grpc.StatusCode.OUT_OF_RANGE, "the agent cannot tell")
+
+
+def test_change_asks_for_the_status_only_on_a_new_connection(fake: FakeAgent) -> None:
+    calls = []
+    fake.methods = {name: lambda *_, name=name: calls.append(name) or {} for name in ["Status", "Retain"]}
+
+    for _ in range(3):
+        roundelay.set("state", "v1")
+        time.sleep(0.02)
+    assert calls.count("Retain") == 3
+    assert calls.count("Status") < 3
 
 
 @pytest.mark.parametrize("last", [report_conflict, cannot_tell])

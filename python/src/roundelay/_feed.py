@@ -180,7 +180,7 @@ class Feed(Generic[T]):
             self._has_warned = True
             _log.warning(
                 "the subscription %s cannot save its progress, because a task or thread %s its message, so "
-                "the next run repeats all later ones; request the next message in the same task or thread",
+                "the next run may repeat all later ones; request the next message in the same task or thread",
                 self._name,
                 "has ended without finishing" if ended else "takes very long to finish",
             )
