@@ -1,6 +1,6 @@
 //! A lock and its values begin and end together.
 
-use super::{OBSERVER, observed, on_fleet};
+use super::{OBSERVER, local_agent, observed, on_fleet};
 use crate::{
     fleet::{Fleet, Program, Setup, connect},
     millis, secs,
@@ -169,9 +169,11 @@ fn agent_that_freezes_during_a_change_neither_applies_nor_confirms_it_late() {
 #[test]
 fn waiting_change_ends_with_the_release_of_a_broken_lock() {
     on_fleet(Setup::of(3), |fleet| {
-        let written = fleet.call(0, async |client| {
+        let written = fleet.call(0, async |operator| {
+            // The change of this client has to wait for its connection.
+            let client = Client::at(local_agent());
             let guard = client.lock(NAME).await.unwrap();
-            client.break_lock(NAME).await.unwrap();
+            operator.break_lock(NAME).await.unwrap();
             guard.lost().await;
 
             tokio::join!(biased; write(&client, 1), async { drop(guard) }).0
